@@ -46,21 +46,57 @@ type service struct {
 	onlyFirstFails atomic.Bool
 	// unanswered counts the events of refunds that got no reply. A node never repeats those, so Redis may keep them.
 	unanswered [len(trafficKeys)]atomic.Int64
+
+	mu sync.Mutex
+	// openHolds has the most open holds that a node knew of when it sent a key's pending write. The write can add their
+	// refunds back if those reach Redis first; see TestRefundThatCrossesAPendingWrite in package strict. It is a maximum
+	// and not a sum, because a write raises Redis only to its own node's count.
+	openHolds [len(trafficKeys)]int64
 }
 
-// A watchedStore counts its service's unanswered refunds.
+// A watchedStore notes the calls of one node that can leave Redis above the tally.
 type watchedStore struct {
 	*strict.Store
-	of *service
+	of   *service
+	node int
+}
+
+func (w watchedStore) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
+	s, ask := w.of, asks[0] // the traffic has no TakeAll
+	if !s.gossip || ask.Sequence == 0 {
+		return w.Store.Decide(ctx, asks, into)
+	}
+	holds := s.nodes[w.node].Held(ask.Key, s.limit) / heldCost
+	err := w.Store.Decide(ctx, asks, into)
+	if err == nil || outcomeUnknown(err) {
+		key := slices.Index(trafficKeys[:], ask.Key)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.openHolds[key] = max(s.openHolds[key], holds)
+	}
+	return err
 }
 
 func (w watchedStore) Return(ctx context.Context, l stint.Limit, key string, n, mark int64) (int64, error) {
 	refunded, err := w.Store.Return(ctx, l, key, n, mark)
-	if failure, ok := errors.AsType[*stint.StoreError](err); ok && failure.Unknown {
+	if outcomeUnknown(err) {
 		w.of.unanswered[slices.Index(trafficKeys[:], key)].Add(n)
 		w.of.t.Logf("%s: no reply to a refund of %d for key %s: %v", l.Name, n, key, err)
 	}
 	return refunded, err
+}
+
+// outcomeUnknown reports whether Redis may have run the call that failed with err.
+func outcomeUnknown(err error) bool {
+	failure, ok := errors.AsType[*stint.StoreError](err)
+	return ok && failure.Unknown
+}
+
+// permittedExcess returns how far the refunds of a key may have left Redis above the tally.
+func (s *service) permittedExcess(key int) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.unanswered[key].Load() + s.openHolds[key]*(heldCost-requestCost)
 }
 
 // traffic is a service for each client, with and without gossip, under steady load.
@@ -83,7 +119,7 @@ func startTraffic(t *testing.T, e endpoint, healthy ...*redistest.Server) *traff
 				if gossip {
 					cfg = rig.Config(i)
 				}
-				cfg.Strict, cfg.StrictTimeout = watchedStore{open(t, e), s}, faultTimeout
+				cfg.Strict, cfg.StrictTimeout = watchedStore{open(t, e), s, i}, faultTimeout
 				s.nodes = append(s.nodes, openNode(t, cfg))
 			}
 			tr.services = append(tr.services, s)
@@ -235,8 +271,7 @@ func (tr *traffic) checkCounts() {
 	})
 }
 
-// compare sums the differences key by key, so that they cannot cancel out. The excess leaves out what a key's
-// unanswered refunds explain.
+// compare sums the differences key by key, so that they cannot cancel out. It leaves out each key's permitted excess.
 func (s *service) compare() (tally, excess, missing int64, err error) {
 	for i, key := range trafficKeys {
 		u, err := s.nodes[0].Usage(s.t.Context(), key, s.limit)
@@ -245,7 +280,7 @@ func (s *service) compare() (tally, excess, missing int64, err error) {
 		}
 		want := s.tally[i].Load()
 		tally += want
-		excess += max(u.Used-want-s.unanswered[i].Load(), 0)
+		excess += max(u.Used-want-s.permittedExcess(i), 0)
 		missing += max(want-u.Used, 0)
 	}
 	return tally, excess, missing, nil
