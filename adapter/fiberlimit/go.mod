@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	github.com/gofiber/fiber/v3 v3.7.0
-	github.com/stint-go/stint v0.0.0-20261231230657-fb5ce92e75fe
+	github.com/stint-go/stint v0.0.0-20270101021313-fa69c7ccf461
 	github.com/valyala/fasthttp v1.78.0
 )
 
