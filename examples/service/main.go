@@ -1,7 +1,7 @@
 // Command service is a web service with an embedded Stint node. All its instances enforce one
 // shared limit. Run each command in its own terminal:
 //
-//	go run ./service -http :8081 -gossip 127.0.0.1:7001
+//	go run ./service -http :8081 -gossip 127.0.0.1:7001 -join 127.0.0.1:7002
 //	go run ./service -http :8082 -gossip 127.0.0.1:7002 -join 127.0.0.1:7001
 //	for i in $(seq 30); do curl -s -o /dev/null -w '%{http_code} ' localhost:808$((1 + i % 2))/; done
 //
