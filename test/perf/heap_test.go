@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -141,7 +140,6 @@ func TestHeapSpikeEvictsNothing(t *testing.T) {
 }
 
 func TestCountsLoadWholeWithoutSpareMemory(t *testing.T) {
-	testkit.Long(t)
 	const keys = 26_000 // more than a node without spare memory grows to
 	for name, successor := range map[string]func(s *service, old *stint.Node, stateFile string) *stint.Node{
 		"state file": func(s *service, old *stint.Node, stateFile string) *stint.Node {
