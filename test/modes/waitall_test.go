@@ -109,6 +109,14 @@ func mostWithin(times []time.Time, span time.Duration) (most int) {
 	return most
 }
 
+// longestPause returns the longest span between two consecutive times.
+func longestPause(times []time.Time) (longest time.Duration) {
+	for i := 1; i < len(times); i++ {
+		longest = max(longest, times[i].Sub(times[i-1]))
+	}
+	return longest
+}
+
 // The day's quota runs out before midnight, and then all workers wait for it.
 func TestWaitAllAcrossMidnight(t *testing.T) {
 	testkit.Long(t)
@@ -209,9 +217,15 @@ func TestWaitAllForThreeLimits(t *testing.T) {
 }
 
 // Each tenant has a worker on every node, and all tenants share a second limit.
+//
+// In owner mode, a waiter gets its turn from its node's copy of a key, which can lag, so two waiters can have a turn for
+// a tenant's one event. The loser keeps its place at a common log until the tenant's next event, a second later. That stall
+// wastes up to 4 of the log's 5 events, since the winner has used one. Stalls depend on which nodes own the keys, which is
+// random. They gather at the start, when all nodes queue the tenants in the same order, and a run can have several.
+// Those cases therefore last until the tolerance of 10% covers five stalls, and check the length of each.
 func TestWaitAllForTenantAndCommonLimits(t *testing.T) {
 	testkit.Long(t)
-	const length = 10 * time.Second
+	const longestStall = time.Second + 100*time.Millisecond // the tenant's period, and one poll of the line of nodes
 	for _, modes := range [][2]string{{"shared", "shared"}, {"owner", "owner"}, {"owner", "shared"}, {"strict", "strict"}} {
 		for _, tc := range []struct {
 			tenant, common string
@@ -227,6 +241,11 @@ func TestWaitAllForTenantAndCommonLimits(t *testing.T) {
 			t.Run(fmt.Sprint(modes[0], " and ", modes[1], "/", tc.tenant, " and ", tc.common), func(t *testing.T) {
 				onThreeNodes(t, modes[1], 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {
 					tenant, common := takeOf(r, "tenant", tc.tenant+" ban=1h mode="+modes[0], 1), takeOf(r, "common", tc.common+" ban=1h mode="+modes[1], 1)
+					length := 10 * time.Second
+					canStall := modes[0] == "owner" && common.Limit.Algorithm == stint.SlidingLog
+					if canStall {
+						length = 40 * time.Second
+					}
 					times, _ := work(r, 3*tc.tenants, length-time.Millisecond, func(ctx context.Context, i int) error {
 						return nodes[i%3].WaitAll(ctx, []stint.Take{common, {Limit: tenant.Limit, Key: fmt.Sprint(i / 3)}})
 					})
@@ -237,6 +256,11 @@ func TestWaitAllForTenantAndCommonLimits(t *testing.T) {
 					}
 					if len(times)*100 < want*90 || len(times)*100 > want*110 || most > int(common.Limit.Events)+overshoot {
 						t.Errorf("served %d, at most %d a second; want %d", len(times), most, want)
+					}
+					pause := longestPause(times)
+					t.Logf("served %d of %d, longest pause %v", len(times), want, pause)
+					if canStall && pause > longestStall {
+						t.Errorf("nobody was served for %v, want at most %v", pause, longestStall)
 					}
 				})
 			})
