@@ -4,6 +4,7 @@ package redistest
 
 import (
 	"bytes"
+	"errors"
 	"net"
 	"os"
 	"os/exec"
@@ -79,7 +80,9 @@ func (s *Server) end(signal syscall.Signal) {
 	if s.cmd == nil {
 		return
 	}
-	_ = s.cmd.Process.Signal(signal)
+	if err := s.cmd.Process.Signal(signal); errors.Is(err, errors.ErrUnsupported) {
+		s.t.Skip("stopping a process gracefully requires Unix") // Wait would never return
+	}
 	_ = s.cmd.Wait()
 	s.cmd = nil
 }
