@@ -26,6 +26,7 @@ func (f *fleet) floodOne(i int) {
 }
 
 func TestFloodLocksNobodyElseOut(t *testing.T) {
+	testkit.Long(t)
 	for kind, create := range map[string]constructor{"passwords": authlimit.NewPasswords, "codes": authlimit.NewCodes} {
 		for _, quotas := range []int{0, smallTable} {
 			t.Run(fmt.Sprint(kind, " beside ", quotas, " quotas"), func(t *testing.T) {

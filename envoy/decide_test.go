@@ -136,6 +136,7 @@ func TestOneRoundTrip(t *testing.T) {
 }
 
 func TestStrictRequestsMatchModel(t *testing.T) {
+	testkit.Long(t)
 	for _, o := range []envoy.Options{{}, {ShadowMode: true}, {QuotaMode: true}, {StopWhenOverLimit: true}} {
 		withRedis(t, o, func(c *serviceCluster, _ *distantRedis) {
 			for seed := range testkit.Seeds(c.T, testkit.Size(1, 4, 20)) {

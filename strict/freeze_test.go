@@ -90,6 +90,7 @@ func invokeAll(t *testing.T, url string, functions, times int, pause func()) {
 }
 
 func TestFreezeOutlastsIdleTimeout(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := redistest.Start(t, "--timeout", "1")
 	invokeAll(t, r.URL(), testkit.Size(2, 10, 10), testkit.Size(1, 3, 5), func() { time.Sleep(2600 * time.Millisecond) })

@@ -11,12 +11,14 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/xrate"
 )
 
 func TestReservationPatterns(t *testing.T) {
+	testkit.Long(t)
 	for _, v := range variants {
 		if v.has(allowsAll | deniesAll) {
 			continue
