@@ -8,19 +8,9 @@ permissions: {}
 
 jobs:
   test:
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
     permissions:
       contents: read
-    steps:
-      - uses: actions/checkout@v7
-        with:
-          persist-credentials: false
-      - uses: actions/setup-go@v7
-        with:
-          go-version-file: go.mod
-          cache-dependency-path: "**/go.sum"
-      - run: sudo make redis && make test-long
+    uses: ./.github/workflows/nightly.yaml # make test-all
 
   # The archives and the image are built with the version of Go that this job has checked.
   vulncheck:
