@@ -62,7 +62,7 @@ func TestLowerCostRefundsOnlyWhatStillCounts(t *testing.T) {
 		want      int64
 	}{
 		{"token-bucket", 0, 40 * time.Second, 200},
-		{"token-bucket", 500, 40 * time.Second, 600}, // any of the refill may have been the stream's
+		{"token-bucket", 500, 40 * time.Second, 300}, // the refill went to the older usage
 		{"token-bucket", 0, 90 * time.Second, 200},
 		{"fixed-window", 0, 40 * time.Second, 200},
 		{"fixed-window", 0, 59500 * time.Millisecond, 800}, // too late to be sure of this window

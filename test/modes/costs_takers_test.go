@@ -150,3 +150,21 @@ func TestCostsDenialSaysWhatIsLeft(t *testing.T) {
 		}
 	})
 }
+
+func TestCostsWaivedAfterARenewal(t *testing.T) {
+	for rate, before := range map[string]int64{"1000000/day": 500_000, "20000/5min algorithm=sliding-window": 0} {
+		onOneNode(t, func(g *gateway) {
+			l := g.limit("tokens", rate)
+			g.charge("k", l, before)
+			g.charge("without the stream", l, before)
+			g.stream("k", func(ctx context.Context) {
+				httplimit.SetCost(ctx, before/100)
+				time.Sleep(575 * time.Second)
+				free(ctx)
+			}, estimated(l, 10_000))
+			if got, want := g.usage(g.first, "k", l), g.usage(g.first, "without the stream", l); got != want {
+				g.Errorf("%s: got %+v, want %+v", rate, got, want)
+			}
+		})
+	}
+}

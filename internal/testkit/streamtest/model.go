@@ -59,19 +59,14 @@ func (k *key) used() (used float64) {
 	return used
 }
 
-// refundable returns the stream's own usage in the current window, or what a bucket without other usage would have of it.
+// refundable returns the stream's own usage that a bucket has not refilled, or that is in the current window.
 func (k *key) refundable() (events float64) {
-	var last time.Time
 	for _, e := range k.entries {
 		if e.own && k.isBucket() {
-			events = max(events-k.refill(e.at.Sub(last)), 0) + e.events
-			last = e.at
+			events += max(e.events-e.refilled, 0)
 		} else if e.own && !e.at.Before(k.now.Truncate(k.limit.Per)) {
 			events += e.events
 		}
-	}
-	if k.isBucket() {
-		return max(events-k.refill(k.now.Sub(last)), 0)
 	}
 	return events
 }
@@ -90,7 +85,7 @@ func (m *model) checkpoint(total int64, fault Fault) {
 			return
 		}
 		covered := min(total, m.estimate)
-		if m.limit.Per <= 10*time.Minute { // a short limit gets no new hold
+		if m.limit.Per <= 570*time.Second { // a short limit gets no new hold
 			covered = m.estimate
 		}
 		if m.settle(covered, fault); fault != NoFault {
