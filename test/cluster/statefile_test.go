@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -331,6 +332,70 @@ func TestStateFileForgetsOldLimits(t *testing.T) {
 			}
 			n.Close(bg)
 			time.Sleep(time.Hour)
+		}
+	})
+}
+
+func listsRejectedFile(n *stint.Node, file string) bool {
+	return slices.ContainsFunc(n.Problems(), func(p stint.Problem) bool {
+		return p.Kind == stint.ProblemLoss && strings.Contains(p.Remedy, filepath.Base(file)+".refused")
+	})
+}
+
+// All nodes restart with another hash seed, and the operator then follows the remedy.
+func TestRejectedStateFileIsAProblem(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			dir, l := r.TempDir(), nodetest.NoRefill(100)
+			file := func(i int) string { return filepath.Join(dir, fmt.Sprint("state", i)) }
+			run := func(seed string, rejected bool, remaining int64) {
+				var nodes []*stint.Node
+				for i := range size {
+					cfg := r.Config(i)
+					if size == 1 {
+						cfg = stint.Config{MaxKeys: nodetest.MaxKeys}
+					}
+					cfg.StateFile, cfg.HashSeed = file(i), bytes.Repeat([]byte(seed), 16)
+					nodes = append(nodes, r.Open(cfg))
+				}
+				time.Sleep(3 * time.Second)
+				r.CheckRemaining(remaining, "ann", l, nodes...)
+				nodes[0].AllowN("ann", l, 30)
+				r.Sync()
+				for i, n := range nodes {
+					if listsRejectedFile(n, file(i)) != rejected {
+						r.Errorf("node %d of %d, with seed %s: problems %v", i, size, seed, n.Problems())
+					}
+					n.Close(bg)
+				}
+			}
+			run("a", false, 100)
+			run("b", true, 100)
+			for i := range size {
+				if err := os.Rename(file(i)+".refused", file(i)); err != nil {
+					r.Fatal(err)
+				}
+			}
+			run("a", false, 70)
+		})
+	}
+}
+
+func TestRejectedStateFileIsNoProblemIfAPeerHasTheCounts(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		first, cfg, l := r.Open(r.Config(0)), r.Config(1), nodetest.NoRefill(100)
+		first.AllowN("ann", l, 30)
+		cfg.StateFile = filepath.Join(r.TempDir(), "state")
+		r.Open(stint.Config{MaxKeys: nodetest.MaxKeys, StateFile: cfg.StateFile, HashSeed: bytes.Repeat([]byte("b"), 16)}).Close(bg)
+		second := r.Open(cfg)
+		if _, err := os.Stat(cfg.StateFile + ".refused"); err != nil {
+			r.Fatal(err)
+		}
+		whileJoining := listsRejectedFile(second, cfg.StateFile)
+		r.AwaitCluster(first, second)
+		r.CheckRemaining(70, "ann", l, second)
+		if whileJoining || listsRejectedFile(second, cfg.StateFile) {
+			r.Errorf("problems: %v", second.Problems())
 		}
 	})
 }
