@@ -61,3 +61,13 @@ func TestBanFindsItsKeyDuringAnOutage(t *testing.T) {
 	redis.Kill()
 	o.run(true, "ban --limit api --key acme --for 1h", "key: 1:acme")
 }
+
+func TestOverrideWithoutGossipWarns(t *testing.T) {
+	redis := redistest.Start(t)
+	one, two := onCallWithRedis(t, redis, httplimit.BasicUser()), onCallWithRedis(t, redis, httplimit.BasicUser())
+	one.run(true, "override --limit api --key acme --rate blocked --for 1h --temporary", "only this node has changed")
+	one.expect("acme", 429)
+	two.expect("acme", 200)
+	one.run(true, "override --limit api --key acme --remove --temporary", "only this node has changed")
+	one.expect("acme", 200)
+}
