@@ -43,6 +43,9 @@ func TestSwitchingOff(t *testing.T) {
 		cost = 1
 		must(t, node.SetLimit(stint.Unlimited().WithName("user")))
 		expect("unlimited", 10, 10)
+		_, err := node.Reset(context.Background(), "another customer", limit)
+		must(t, err)
+		expect("after another customer's payment", 10, 10)
 		must(t, node.SetLimit(stint.PerHour(0).WithName("user")))
 		expect("zero", 10, 0)
 		must(t, node.SetLimit(limit))
@@ -89,7 +92,7 @@ func TestPlansWithDifferentPeriods(t *testing.T) {
 			time.Sleep(7*24*time.Hour + time.Hour)
 			plan = stint.Limit{Events: 200, Calendar: stint.CalendarDay}
 			if reset {
-				_, err := node.Limiter(free).Reset(context.Background(), "192.0.2.1")
+				_, err := node.Reset(context.Background(), "192.0.2.1", free)
 				must(t, err)
 				expect("after the reset", 201, 200)
 			}
