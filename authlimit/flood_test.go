@@ -48,8 +48,10 @@ func TestFloodLocksNobodyElseOut(t *testing.T) {
 	}
 }
 
-// This measures the figures in docs/logins.md. A guesser tries one locked target after each five guesses of a
+// This measures how often a flood ends a lockout. A guesser tries one locked target after each five guesses of a
 // flood, which has 1,000 a second. The rates are daily, so that every further guess is due to an eviction.
+// On one node with a table of 4,096 keys, the flood buys about 20 more guesses at a locked code, 75 at a locked
+// address and name, and none at a locked account.
 func TestGuessesThatAFloodBuys(t *testing.T) {
 	testkit.Sweep(t)
 	const flood = 100_000
