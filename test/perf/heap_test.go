@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -18,11 +19,19 @@ import (
 const (
 	mib         = 1 << 20
 	memoryLimit = 40 * mib
-	usableHeap  = 28 * mib // what memoryLimit leaves beside the runtime and garbage
-	fittedKeys  = 190_000  // the default MaxKeys under memoryLimit
+	fittedKeys  = 190_000 // the default MaxKeys under memoryLimit
 )
 
 var dailyQuota = stint.PerDay(10).WithName("daily")
+
+// usableHeap returns what memoryLimit leaves beside the runtime and garbage. That is 28 MiB, or less
+// on a machine with many cores.
+func usableHeap() float64 {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	overhead := max(m.Sys-m.HeapIdle-m.HeapAlloc, 8*mib)
+	return (memoryLimit - float64(overhead)) / 8 * 7
+}
 
 // A service is a process under memoryLimit that has a heap of its own.
 type service struct {
@@ -41,11 +50,26 @@ func runService(t *testing.T, f func(s *service)) {
 	})
 }
 
+// openLogged opens a node with the default capacity, and returns a function that reads its warnings.
+func (s *service) openLogged() (n *stint.Node, warnings func() string) {
+	file, err := os.Create(filepath.Join(s.TempDir(), "log"))
+	if err != nil {
+		s.Fatal(err)
+	}
+	s.Cleanup(func() { file.Close() })
+	handler := slog.NewTextHandler(file, &slog.HandlerOptions{Level: slog.LevelWarn})
+	return s.Open(stint.Config{Logger: slog.New(handler)}), func() string {
+		log, _ := os.ReadFile(file.Name())
+		return string(log)
+	}
+}
+
 // leave resizes the service's heap so that the given number of bytes remain for new keys.
 func (s *service) leave(bytes int) {
 	s.heap = nil
 	s.collect()
-	s.heap = make([]byte, usableHeap-bytes-int(liveHeap()))
+	live := liveHeap()
+	s.heap = make([]byte, int(usableHeap()-live)-bytes)
 	s.collect()
 }
 
@@ -87,17 +111,12 @@ func evictionRemedy(n *stint.Node) string {
 
 func TestFloodLeavesRoomForTheService(t *testing.T) {
 	runService(t, func(s *service) {
-		file, err := os.Create(filepath.Join(s.TempDir(), "log"))
-		if err != nil {
-			s.Fatal(err)
-		}
-		defer file.Close()
-		n := s.Open(stint.Config{Logger: slog.New(slog.NewTextHandler(file, nil))})
+		n, warnings := s.openLogged()
 		s.leave(7 * mib)
 		n.Limiter(dailyQuota).AllowN("customer", 5)
 		s.serve(n, 0, 120_000)
-		if live := liveHeap(); live < usableHeap-2*mib || live > usableHeap+2*mib {
-			s.Errorf("the live heap has %.1f MiB, want about %d", live/mib, usableHeap/mib)
+		if live, want := liveHeap(), usableHeap(); live < want-2*mib || live > want+2*mib {
+			s.Errorf("the live heap has %.1f MiB, want about %.1f", live/mib, want/mib)
 		}
 		s.CheckRemaining(5, "customer", dailyQuota, n)
 
@@ -110,10 +129,50 @@ func TestFloodLeavesRoomForTheService(t *testing.T) {
 			s.Errorf("got the remedy %q, want more memory", got)
 		}
 		s.leave(0)
-		if log, _ := os.ReadFile(file.Name()); strings.Count(string(log), "key capacity lowered") != 1 {
+		if log := warnings(); strings.Count(log, "key capacity lowered") != 1 {
 			s.Errorf("want one message about the lower capacity:\n%s", log)
 		}
 	})
+}
+
+func TestNoWarningWhileKeysFit(t *testing.T) {
+	runService(t, func(s *service) {
+		n, warnings := s.openLogged()
+		s.leave(0)
+		s.serve(n, 0, 20_000) // most of the lowered capacity
+		s.collect()
+		s.checkAllKept(n, 20_000)
+		if log := warnings(); log != "" {
+			s.Errorf("want no warning:\n%s", log)
+		}
+	})
+}
+
+func TestStacksLeaveLessForKeys(t *testing.T) {
+	runService(t, func(s *service) {
+		n := s.Open(stint.Config{})
+		s.leave(12 * mib)
+		before := n.Stats().MaxKeys
+		done := make(chan int)
+		defer close(done)
+		for range 200 {
+			go holdStack(done)
+		}
+		synctest.Wait()
+		s.collect()
+		if got := n.Stats().MaxKeys; got > before-50_000 {
+			s.Errorf("12 MiB of stacks took the capacity from %d to %d, want at least 50,000 fewer", before, got)
+		}
+	})
+}
+
+// holdStack keeps a stack of 64 KiB until done is closed.
+//
+//go:noinline
+func holdStack(done chan int) byte {
+	var frame [40 << 10]byte
+	frame[<-done] = 1
+	return frame[<-done]
 }
 
 func TestMaxKeysThatIsSetIgnoresTheHeap(t *testing.T) {

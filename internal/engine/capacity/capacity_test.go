@@ -28,6 +28,7 @@ func TestFit(t *testing.T) {
 		"a large machine":      {Memory{Unlimited, 128 * mib, 100, 8192 * mib}, Sizes{}, 238_000, 65_000, 5},
 		"a large cgroup":       {Memory{Unlimited, 1024 * mib, 100, 0}, Sizes{}, 1_000_000, 1_000_000, 122},
 		"above the cgroup":     {Memory{1024 * mib, 128 * mib, 100, 0}, Sizes{}, 238_000, 65_000, 5},
+		"500M in whole pages":  {Memory{500_000_000, 499_998_720, 100, 0}, Sizes{}, 1_000_000, 1_000_000, 122},
 		"more garbage":         {Memory{Unlimited, 240 * mib, 300, 0}, Sizes{}, 238_000, 65_000, 5},
 		"nothing fits":         {Memory{0, 1, 100, 0}, Sizes{}, 10_000, 10_000, 1},
 		"all set":              {Memory{mib, mib, 100, 0}, Sizes{Keys: 1e7, Overrides: 1, LogBytes: 500 * mib}, 1e7, 1, 500},
