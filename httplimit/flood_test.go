@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/inside"
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
@@ -99,11 +100,15 @@ func TestDeniedLoginCreatesNoKey(t *testing.T) {
 // The table may lack a denial by an earlier rule, so a later one must not get ahead of it and start its ban.
 func TestLimitWithABanKeepsItsTurn(t *testing.T) {
 	node, account := alone(t), stint.PerHour(1).WithName("account").WithBan(time.Hour)
-	m := &limiter{node: node}
+	m := &limiter{node: node, budgets: inside.Of(node).Budgets}
 	rulings := []Ruling{{Policy: stint.PerHour(1), N: 1, hold: new(requestHold)}, {Policy: account, Key: "ann", N: 1, hold: new(requestHold)}}
 	for want, state := range []string{"exhausted", "banned"} {
 		node.Allow("ann", account)
-		if got := m.likelyDenial(rulings); got != want {
+		got, _ := m.likelyDenial(rulings)
+		if m.keepTheirTurn(rulings, got) > 0 {
+			got = 0
+		}
+		if got != want {
 			t.Errorf("if the account is %s, rule %d goes first, want %d", state, got, want)
 		}
 	}
