@@ -17,3 +17,20 @@ func Network(text string) (netip.Prefix, bool) {
 	}
 	return network.Masked(), true
 }
+
+// NetworkOf returns the IPv4 /24 or IPv6 /48 that contains client, which must not be IPv4-mapped.
+// Those are the smallest networks that the internet routes.
+func NetworkOf(client netip.Addr) netip.Prefix {
+	if client.Is4() {
+		return netip.PrefixFrom(client, 24).Masked()
+	}
+	return netip.PrefixFrom(client, 48).Masked()
+}
+
+// EnclosingNetwork returns [NetworkOf] for the address or network in text. It reports false if text is
+// neither, or spans several such networks.
+func EnclosingNetwork(text string) (netip.Prefix, bool) {
+	given, ok := Network(text)
+	network := NetworkOf(given.Addr())
+	return network, ok && given.Bits() >= network.Bits()
+}
