@@ -20,6 +20,7 @@ var runbookDrills = map[string][]func(*drill){
 	"Raise a quota for a while":         {drillRemoveRaise, drillRaiseExpires, drillRaise, drillRaiseWithWrongPeriod},
 	"Block a caller":                    {drillBlock},
 	"Find heavy callers":                {drillHeavyCallers},
+	"Stop a rotating crawler":           {drillCrawler},
 	"Check the cluster":                 {drillDoctor},
 }
 

@@ -55,7 +55,7 @@ func (p *player) addNotes() {
 	if s := p.node.Stats(); s.Evicted+s.Overflowed > 0 {
 		r.notef("More keys were active than a node tracks by default: denials are approximate.")
 	}
-	if p.callers.pruned {
+	if p.callers.pruned || p.networks.pruned {
 		r.notef("The log has more than %d callers: the counts per caller are lower bounds.", maxCallers)
 	}
 }

@@ -64,6 +64,8 @@ type Report struct {
 	Routes  []Row `json:"routes"`
 	Callers []Row `json:"callers"`
 
+	Networks []Row `json:"networks,omitempty"` // under the limits that count by network
+
 	IntervalSeconds int64      `json:"interval_seconds"`
 	Timeline        []Interval `json:"timeline"`
 
@@ -98,6 +100,7 @@ func (r *Report) Print(out io.Writer) error {
 	}
 	r.printRows(w, "LIMIT", "RATE", r.Limits)
 	r.printRows(w, "ROUTE", "", r.Routes)
+	r.printRows(w, "NETWORK", "", r.Networks)
 	r.printRows(w, "CALLER", "", r.Callers)
 	r.printRows(w, "TIME (UTC)", ". allowed, # denied", r.timelineRows())
 	return w.Flush()
