@@ -98,3 +98,25 @@ func TestFailedOverrideChangesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestResolveUnderAddressAndNetwork(t *testing.T) {
+	set, err := Parse("rules.yaml", []byte(`limits: {both: 1/h, wide: {limit: 1/h, overrides: {192.0.2.7: 9/h}}}
+routes: {/a: both, /b: {limits: [both, wide], key: network}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		limit, name, key string
+		events           int64
+	}{
+		{"both", "192.0.2.1", "192.0.2.1", 1},
+		{"both", "192.0.2.0/24", "192.0.2.0/24", 1},
+		{"wide", "192.0.2.1", "192.0.2.0/24", 1},
+		{"wide", "192.0.2.7", "192.0.2.0/24", 9},
+	} {
+		got := set.Resolve(c.limit, c.name)
+		if len(got) != 1 || got[0].Key != c.key || got[0].Limit.Events != c.events || got[0].Unmatched != "" {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
