@@ -18,12 +18,12 @@ func newEntryIndex(entries []Entry, n int) entryIndex {
 
 // slot returns the slot of the entry with e's key and window, or the empty slot where it belongs.
 func (x entryIndex) slot(entries []Entry, e *Entry) *int32 {
-	const golden = 0x9e3779b97f4a7c15
+	const golden = 0x9e3779b97f4a7c15 // 2⁶⁴ divided by the golden ratio, for Fibonacci hashing
 	hash := e.Hash ^ e.Limit*golden
 	if e.Per != 0 {
 		hash ^= uint64(e.Start)
 	}
-	i, _ := bits.Mul64(hash*golden, uint64(len(x)))
+	i, _ := bits.Mul64(hash*golden, uint64(len(x))) // the high word is in [0, len(x))
 	for x[i] != 0 && !entries[x[i]-1].sameKey(e) {
 		i = (i + 1) & uint64(len(x)-1)
 	}

@@ -10,7 +10,7 @@ func TestResetsRoundTripAcrossBodies(t *testing.T) {
 	for i := range uint64(20) {
 		s.resets.add(&Reset{
 			Limit: 1, Hash: i, Start: -4, Per: 5, N: 3, At: 6, Expires: 7,
-			seq: 8, applied: []wordPair{{9, 10}, {11, 12}}, unacked: []wordPair{{13, 14}},
+			seq: 8, applied: []logPosition{{9, 10}, {11, 12}}, unacked: []segmentUsage{{13, 14}},
 		})
 	}
 	var got []*Reset
@@ -28,7 +28,7 @@ func TestResetsRoundTripAcrossBodies(t *testing.T) {
 }
 
 func TestInvalidResetIsRejected(t *testing.T) {
-	for _, r := range []*Reset{{N: 0}, {N: -1}, {N: 1, Per: -1}, {N: 1, unacked: make([]wordPair, maxUnacked+1)}} {
+	for _, r := range []*Reset{{N: 0}, {N: -1}, {N: 1, Per: -1}, {N: 1, unacked: make([]segmentUsage, maxUnacked+1)}} {
 		s := &segment{}
 		s.resets.add(r)
 		if _, err := decodeBody(encodeBodies(s, nil, 4096)[0], func(Entry) {}); err == nil {
