@@ -12,6 +12,9 @@ import (
 // less one byte for the length.
 const shortKey = 63
 
+// goldenRatio is 2^64 divided by the golden ratio. Multiplying by it mixes all bits into the high ones.
+const goldenRatio = 0x9e3779b97f4a7c15
+
 // hashKey is a limit's secret hash key: multipliers for short keys and a SipHash key for
 // long ones. "Hashing" in README.md explains the choice of functions.
 type hashKey struct {
@@ -27,17 +30,18 @@ type uint128 struct{ hi, lo uint64 }
 // per limit, a take does not need to hash the limit's name.
 func derive(seed [16]byte, id uint64) (key hashKey, overflow uint64) {
 	var block [32]byte
-	var blocks uint64
+	var words uint64
+	// next returns the next word of a stream of HMACs, each of which supplies four.
 	next := func() uint64 {
-		if blocks%4 == 0 {
+		if words%4 == 0 {
 			mac := hmac.New(sha256.New, seed[:])
 			mac.Write([]byte("stint: keys of a limit"))
 			mac.Write(binary.LittleEndian.AppendUint64(nil, id))
-			mac.Write(binary.LittleEndian.AppendUint64(nil, blocks/4))
+			mac.Write(binary.LittleEndian.AppendUint64(nil, words/4))
 			mac.Sum(block[:0])
 		}
-		word := binary.LittleEndian.Uint64(block[blocks%4*8:])
-		blocks++
+		word := binary.LittleEndian.Uint64(block[words%4*8:])
+		words++
 		return word
 	}
 	key.add = uint128{next(), next()}
@@ -57,7 +61,7 @@ func (k *hashKey) sum(s string) uint64 {
 	n := len(b)
 	if n >= 8 && n < 16 { // the common case, unrolled
 		hi, lo := k.mul[0].mulAdd(k.add.hi, k.add.lo, binary.LittleEndian.Uint64(b))
-		rest := binary.LittleEndian.Uint64(b[n-8:]) >> 8 >> (56 - 8*uint(n&7))
+		rest := binary.LittleEndian.Uint64(b[n-8:]) >> 8 >> (56 - 8*uint(n&7)) // the bytes after the first eight
 		hi, _ = k.mul[1].mulAdd(hi, lo, uint64(n)<<56|rest)
 		return finalize(hi)
 	}
@@ -85,7 +89,7 @@ func (m *uint128) mulAdd(hi, lo, word uint64) (uint64, uint64) {
 // collisions.
 func finalize(h uint64) uint64 {
 	h ^= h >> 32
-	h *= 0x9e3779b97f4a7c15
+	h *= goldenRatio
 	return h ^ h>>32
 }
 
@@ -110,6 +114,7 @@ func tail(b []byte) uint64 {
 // use).
 type sipKey struct{ v0, v1, v2, v3 uint64 }
 
+// newSIPKey returns the initial state for a 128-bit key. The constants are those of the specification.
 func newSIPKey(k0, k1 uint64) sipKey {
 	return sipKey{
 		k0 ^ 0x736f6d6570736575, k1 ^ 0x646f72616e646f6d,
@@ -134,6 +139,7 @@ func (k *sipKey) sum(s string) uint64 {
 	return v0 ^ v1 ^ v2 ^ v3
 }
 
+// round is the SipRound of the specification.
 func round(v0, v1, v2, v3 uint64) (uint64, uint64, uint64, uint64) {
 	v0 += v1
 	v1 = bits.RotateLeft64(v1, 13) ^ v0

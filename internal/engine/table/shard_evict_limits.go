@@ -6,6 +6,9 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
+// This file decides which limit loses an entry when the table is full. A flood, which is a mass of new
+// keys under one limit, must not push out the keys of the others. shard_evict_victim.go then chooses the key.
+
 const (
 	minShareDivisor = 32 // any limit can claim this fraction of a full shard
 	floodMargin     = 8  // misfits that may be chance rather than a flood
@@ -80,7 +83,7 @@ func (s *shard) sharesAt(now int64) shares {
 	if side.shares == nil {
 		side.shares = shares{}
 		for i := range s.entries {
-			if e := &s.entries[i]; e.limit != 0 {
+			if e := &s.entries[i]; e.limit != 0 { // the cell is occupied
 				s.countEntry(e, 1)
 			}
 		}
@@ -109,7 +112,7 @@ func (t *Table) countMisfitLocked(s *shard, l *Limit, now int64) {
 func (t *Table) usageLifetime(l *Limit, now int64) int64 {
 	switch v := l.current.Load(); v.Kind {
 	case Bucket:
-		return v.Bucket.DebtStale()
+		return v.Bucket.DebtStale() // the time in which a whole burst refills
 	case Window, Log:
 		return t.period(v, now)
 	}
@@ -141,6 +144,7 @@ func (t *Table) yieldingLimitLocked(s *shard, l *Limit, now int64) (limit uint32
 
 // scannedLimitLocked returns the index of another limit whose one-off keys go before l's keys with
 // more usage, or 0. That is the largest limit, if it is losing keys anyway and l is not the flood.
+// One-off keys have at most one event, like those of a client that scans addresses; see victim.oneOff.
 func (t *Table) scannedLimitLocked(s *shard, l *Limit) uint32 {
 	own, largest := s.side.shares.of(l.index), s.side.shares.largest()
 	if largest.keys <= own.keys || own.floods(&largest) || t.limit(largest.limit).Displaced() == 0 {

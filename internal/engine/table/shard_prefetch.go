@@ -49,6 +49,7 @@ func (t *Table) prefetchCells(hash uint64) {
 // addresses returns the addresses of a hash's home group and of the pair of cells that it prefers.
 func (h *cellsHint) addresses(hash uint64) (home, pair uintptr) {
 	at := homeGroup(hash, int(h.size.Load()))
-	cell := at*groupCells + homeCell(hash)&^1
-	return h.groups.Load() + uintptr(at)*unsafe.Sizeof(group{}), h.entries.Load() + uintptr(cell)*unsafe.Sizeof(entry{})
+	cell := at*groupCells + homeCell(hash)&^1 // the even cell of the pair
+	return h.groups.Load() + uintptr(at)*unsafe.Sizeof(group{}),
+		h.entries.Load() + uintptr(cell)*unsafe.Sizeof(entry{})
 }

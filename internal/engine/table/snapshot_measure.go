@@ -7,6 +7,9 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
+// This file reduces each key's usage to one number. Nodes compare sums of those numbers to find out
+// whether their tables differ, without sending the keys.
+
 // MeasureSteps is the difference between two results of [Table.Measure] that equals the tolerance.
 const MeasureSteps = 16
 
@@ -54,7 +57,7 @@ func (t *Table) measureEntry(s *shard, e *entry, v *version, now int64, tol Tole
 
 // flushedRefillTime returns the nanoseconds until a bucket would be full without its unsent delta.
 func (s *shard) flushedRefillTime(e *entry, v *version, now int64) int64 {
-	fullAt := s.usageAt(e, v)
+	fullAt := s.fullAtWithoutYield(e, v)
 	if e.unsent.N != 0 {
 		fullAt = v.Bucket.RunFrom(-e.unsent.N, fullAt).M
 	}
@@ -69,7 +72,8 @@ func (t *Table) flushedCountsHash(e *entry, v *version, now int64) uint32 {
 		w.state.Counts[i] -= n
 	}
 	counts := t.activeCounts(w, v, now)
-	mixed := uint64(counts[0])*0x9e3779b97f4a7c15 + uint64(counts[1])*0xbf58476d1ce4e5b9
+	// All three multipliers are odd, so that no product turns a count into 0.
+	mixed := uint64(counts[0])*goldenRatio + uint64(counts[1])*0xbf58476d1ce4e5b9
 	return uint32(mixed * (e.hash | 1) >> 32)
 }
 
@@ -78,7 +82,8 @@ func (t *Table) flushedCountsHash(e *entry, v *version, now int64) uint32 {
 func (s *shard) flushedLogTime(e *entry, v *version, now int64) float64 {
 	weight, events := logWeight(s.events(e), v, now)
 	unsentWeight, unsent := logWeight(window.Log{{At: e.log().last, N: e.log().unsent}}, v, now)
-	weight, events = weight-unsentWeight, events-unsent
+	weight -= unsentWeight
+	events -= unsent
 	perCapacity := weight / float64(v.capacity) // follows the number of events
 	perEvent := weight / max(events, 1)         // follows their age, even if they are few
 	return perCapacity + perEvent

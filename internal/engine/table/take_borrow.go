@@ -22,12 +22,14 @@ func (t *Table) Borrow(l *Limit, hash uint64, now, n int64) (wait int64, ok bool
 	return wait, ok
 }
 
+// borrowLocked is Borrow for cell i, which must be up to date with v.
 func (t *Table) borrowLocked(s *shard, i int, v *version, now, n int64) (wait int64, ok bool) {
 	e := &s.entries[i]
-	if s.downgraded(e, v, now) {
+	if s.hasExcessDebt(e, v, now) {
 		return 0, false
 	}
-	if e.state, wait, ok = v.Bucket.Borrow(e.state, now, n); !ok {
+	e.state, wait, ok = v.Bucket.Borrow(e.state, now, n)
+	if !ok {
 		return 0, false
 	}
 	if v.record {

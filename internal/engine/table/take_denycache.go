@@ -22,6 +22,9 @@ type shardMutex struct {
 	seq atomic.Uint32 // odd while the cache is valid; incremented with the lock held
 }
 
+// denyCacheValid is the bit of shardMutex.seq that is set while the cache is valid.
+const denyCacheValid = 1
+
 // Lock locks m and invalidates the deny cache.
 func (m *shardMutex) Lock() {
 	if !m.Mutex.TryLock() {
@@ -55,7 +58,7 @@ func (m *shardMutex) lockContended() {
 
 // invalidate invalidates the deny cache. m must be locked.
 func (m *shardMutex) invalidate() {
-	if seq := m.seq.Load(); seq&1 != 0 {
+	if seq := m.seq.Load(); seq&denyCacheValid != 0 {
 		m.seq.Store(seq + 1)
 	}
 }
@@ -94,8 +97,12 @@ func (s *shard) noteDenialLocked(l *Limit, v *version, e *entry) {
 		s.mu.invalidate() // a new window began, or the clock went backwards
 	}
 	if p.last != uint32(e.hash) {
-		p.last, p.streak = uint32(e.hash), 0
-	} else if p.streak++; p.streak >= denyStreak {
+		p.last = uint32(e.hash)
+		p.streak = 0
+		return
+	}
+	p.streak++
+	if p.streak >= denyStreak {
 		p.streak = 0
 		s.publishLocked(l, v, e)
 	}
@@ -119,7 +126,7 @@ func (s *shard) publishLocked(l *Limit, v *version, e *entry) {
 	if l.cachedDenials.Load() == nil {
 		l.cachedDenials.CompareAndSwap(nil, new(stripedCounter))
 	}
-	s.mu.seq.Add(1)
+	s.mu.seq.Add(1) // makes the cache valid
 }
 
 // denyFromCache tries to deny a take of n ≥ 1 events without locking. seq is the odd
@@ -134,15 +141,16 @@ func (s *shard) denyFromCache(seq uint32, l *Limit, v *version, hash uint64, now
 		return s.denyWindowFromCache(seq, l, v, now, n)
 	}
 	state := bucket.State{At: p.time.Load(), Rem: uint64(p.counts[0].Load())}
-	if s.mu.seq.Load() != seq {
+	if s.mu.seq.Load() != seq { // the cache changed while it was being read
 		return r, false
 	}
 	if n == 1 {
 		r.RetryAfter = v.Bucket.WaitOne(&state, now)
 	}
-	if r.RetryAfter == 0 {
-		prev, none := state, bucket.Run{}
-		r.Remaining, r.RetryAfter = v.Bucket.Spend(&state, &none, now, n)
+	if r.RetryAfter == 0 { // WaitOne has not denied the take, so try it on the copy
+		prev := state
+		unrecorded := bucket.Run{}
+		r.Remaining, r.RetryAfter = v.Bucket.Spend(&state, &unrecorded, now, n)
 		if r.RetryAfter == 0 || state != prev { // allowed, or the clock went backwards
 			return Result{}, false
 		}
@@ -158,8 +166,8 @@ func (s *shard) denyWindowFromCache(seq uint32, l *Limit, v *version, now, n int
 	state.From = p.time.Load()
 	state.Counts[0], state.Counts[1] = p.counts[0].Load(), p.counts[1].Load()
 	retry := p.retry.Load()
-	wall := l.table.Wall(now) // under the seqlock, because StepWall changes it together with the state
-	if s.mu.seq.Load() != seq {
+	wall := l.table.Wall(now)   // under the seqlock, because StepWall changes it together with the state
+	if s.mu.seq.Load() != seq { // the cache changed while it was being read
 		return r, false
 	}
 	f := v.frameAt(wall)
@@ -186,7 +194,7 @@ type stripedCounter [8]struct {
 func (s *stripedCounter) add(n int64) {
 	var here byte
 	at := uint64(uintptr(unsafe.Pointer(&here))) >> 11 // stacks are at least 2 KiB
-	s[at*0x9e3779b97f4a7c15>>61].AddRequest(n)
+	s[at*goldenRatio>>61].AddRequest(n)                // the top three bits select one of the eight stripes
 }
 
 func (s *stripedCounter) load() (sum int64) {
