@@ -69,7 +69,9 @@ func (k *hashKey) sum(s string) uint64 {
 		return k.long.sum(s)
 	}
 	last := uint64(n)<<56 | tail(b)
-	hi, lo, i := k.add.hi, k.add.lo, 0
+	hi := k.add.hi
+	lo := k.add.lo
+	i := 0
 	for ; len(b) >= 8; b = b[8:] {
 		hi, lo = k.mul[i&7].mulAdd(hi, lo, binary.LittleEndian.Uint64(b))
 		i++

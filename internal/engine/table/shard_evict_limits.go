@@ -124,7 +124,8 @@ func (t *Table) usageLifetime(l *Limit, now int64) int64 {
 // exhausted key may go: otherwise a flood under 1/h would keep the whole table.
 func (t *Table) yieldingLimitLocked(s *shard, l *Limit, now int64) (limit uint32, excessive bool) {
 	all := s.sharesAt(now)
-	own, largest := all.of(l.index), all.largest()
+	own := all.of(l.index)
+	largest := all.largest()
 	var largestExcessive share
 	for i := range all {
 		other := &all[i]
@@ -146,7 +147,8 @@ func (t *Table) yieldingLimitLocked(s *shard, l *Limit, now int64) (limit uint32
 // more usage, or 0. That is the largest limit, if it is losing keys anyway and l is not the flood.
 // One-off keys have at most one event, like those of a client that scans addresses; see victim.oneOff.
 func (t *Table) scannedLimitLocked(s *shard, l *Limit) uint32 {
-	own, largest := s.side.shares.of(l.index), s.side.shares.largest()
+	own := s.side.shares.of(l.index)
+	largest := s.side.shares.largest()
 	if largest.keys <= own.keys || own.floods(&largest) || t.limit(largest.limit).Displaced() == 0 {
 		return 0
 	}

@@ -164,7 +164,8 @@ func (s *shard) denyWindowFromCache(seq uint32, l *Limit, v *version, now, n int
 	p := &s.cache
 	var state window.State
 	state.From = p.time.Load()
-	state.Counts[0], state.Counts[1] = p.counts[0].Load(), p.counts[1].Load()
+	state.Counts[0] = p.counts[0].Load()
+	state.Counts[1] = p.counts[1].Load()
 	retry := p.retry.Load()
 	wall := l.table.Wall(now)   // under the seqlock, because StepWall changes it together with the state
 	if s.mu.seq.Load() != seq { // the cache changed while it was being read
