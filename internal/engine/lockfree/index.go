@@ -22,7 +22,7 @@ const shardBits = 10
 // miss it. A rebuild fills a new table before it publishes it, and never writes to the old one again.
 type shard[V any] struct {
 	table      atomic.Pointer[table[V]] // nil if live is 0
-	live, used int32                    // used includes deleted values. Invariant: a slot is empty.
+	live, used int32                    // used includes deleted values. Invariant: at least one slot is empty, which ends a search.
 }
 
 type table[V any] []atomic.Pointer[V]
@@ -31,13 +31,14 @@ func shardOf(k Key) uint64 { return k.Hash >> (64 - shardBits) }
 
 // find returns the slot of k and its value or, if it has none, the empty slot that ends the search.
 func (x *Index[V]) find(t table[V], k Key, keyOf func(*V) Key) (*atomic.Pointer[V], *V) {
+	// Fibonacci hashing mixes the key into 32 bits, which a multiplication then scales to the first slot.
 	const golden = 0x9e3779b97f4a7c15
 	mixed := (k.Hash ^ k.ID) * golden >> 32
 	for i := int(mixed * uint64(len(t)) >> 32); ; i++ {
 		if i == len(t) {
 			i = 0
 		}
-		if v := t[i].Load(); v == nil || v != &x.deleted && keyOf(v) == k {
+		if v := t[i].Load(); v == nil || (v != &x.deleted && keyOf(v) == k) {
 			return &t[i], v
 		}
 	}
@@ -73,7 +74,7 @@ func (x *Index[V]) Set(v *V, keyOf func(*V) Key) {
 	s := &x.shards.Load()[shardOf(k)]
 	s.live++
 	s.used++
-	if slot == nil || 4*int(s.used) > 3*len(*s.table.Load()) {
+	if slot == nil || 4*int(s.used) > 3*len(*s.table.Load()) { // no table yet, or over three quarters full
 		x.rebuild(s, keyOf)
 		slot, _ = x.lookup(k, keyOf)
 	}

@@ -4,9 +4,10 @@
 // is safe for concurrent use.
 package rolling
 
+// Max and Min each cover their current period and the one before. The lengths are in nanoseconds.
 const (
-	maxPeriod = 10_000_000_000
-	minPeriod = 30_000_000_000
+	periodOfMax = 10_000_000_000
+	periodOfMin = 30_000_000_000
 )
 
 // Max is the largest sample of the last 10 to 20 seconds.
@@ -14,13 +15,14 @@ type Max struct{ periods }
 
 // Observe adds the sample v.
 func (m *Max) Observe(now, v int64) {
-	m.rotate(now, maxPeriod)
-	m.current, m.hasCurrent = max(m.current, v), true
+	m.rotate(now, periodOfMax)
+	m.current = max(m.current, v)
+	m.hasCurrent = true
 }
 
 // Value returns the maximum, or 0 if there is no recent positive sample.
 func (m *Max) Value(now int64) int64 {
-	m.rotate(now, maxPeriod)
+	m.rotate(now, periodOfMax)
 	return max(m.current, m.previous)
 }
 
@@ -30,11 +32,12 @@ type Min struct{ periods }
 
 // Observe adds the sample v.
 func (m *Min) Observe(now, v int64) {
-	m.rotate(now, minPeriod)
+	m.rotate(now, periodOfMin)
 	if m.hasCurrent {
 		v = min(v, m.current)
 	}
-	m.current, m.hasCurrent = v, true
+	m.current = v
+	m.hasCurrent = true
 }
 
 // Empty reports whether there has been no sample.
@@ -58,9 +61,9 @@ type periods struct {
 // rotate advances to the period that contains now.
 func (p *periods) rotate(now, length int64) {
 	switch elapsed := now - p.start; {
-	case !p.hasCurrent && !p.hasPrevious, elapsed >= 3*length:
+	case !p.hasCurrent && !p.hasPrevious, elapsed >= 3*length: // unused, or long silent: start again
 		*p = periods{start: now}
-	case elapsed >= 2*length:
+	case elapsed >= 2*length: // both values have expired, but the boundaries stay
 		*p = periods{start: p.start + 2*length}
 	case elapsed >= length:
 		*p = periods{start: p.start + length, previous: p.current, hasPrevious: p.hasCurrent}

@@ -14,6 +14,9 @@ import (
 // maxTop is the most keys that Top returns.
 const maxTop = 1024
 
+// goldenRatio is 2^64 divided by the golden ratio. Multiplying by it mixes all bits into the high ones.
+const goldenRatio = 0x9e3779b97f4a7c15
+
 // A Sampler samples one node's decisions. After Init it is safe for concurrent use.
 type Sampler struct {
 	_               [64]byte // every take reads the rates, so they get their own cache line
@@ -59,11 +62,13 @@ func (s *Sampler) Selects(hash uint64, now, n int64, ok bool) bool {
 	if ok {
 		// The statistics count allowed takes, not their events. Without the cap, takes of 20 events would
 		// be selected up to 20 times too often (TestStatsLeftOfASample in test/cluster).
-		r, n = &s.allowed, min(n, 1)
+		r = &s.allowed
+		n = min(n, 1)
 	}
 	// The product alone advances in regular steps when takes come at regular intervals. Some intervals
 	// would then be selected far too often or too rarely. Squaring it breaks that pattern.
-	mixed := (hash ^ uint64(now)) * 0x9e3779b97f4a7c15
+	mixed := (hash ^ uint64(now)) * goldenRatio
+	// The shifts keep the top exponent bits, a number from 0 to z − 1.
 	return int64((mixed*mixed)>>1>>(r.shift.Load()&63)) < n
 }
 
