@@ -6,8 +6,8 @@ import (
 )
 
 // A copy of a key is overdrawn if it has discarded part of a remote refund. The usage that the refund
-// covers may still arrive, and would then count. Of two copies with the same coverage, one that is not
-// overdrawn therefore wins, whatever their doubts and usage.
+// covers may still arrive, and would then count. So if repair compares two nodes' copies that include the same log
+// records, one that is not overdrawn wins, whatever else speaks for the other. See verdict.
 
 // setOverdrawn marks or clears this node's copy of a key.
 func (e *Engine) setOverdrawn(now int64, id keyID, overdrawn bool) {

@@ -6,7 +6,10 @@ import "github.com/stint-go/stint/gossip"
 // [verdict] says which one wins. [reconciliation.reconcileKey] gathers their facts and acts on the
 // results. "Which copy wins" in README.md has the rules as a table.
 //
-// These are the exceptions to that table:
+// A copy's coverage is the set of log records that it includes, and a doubt is its node's note that it may be wrong.
+// The journal has the deltas that this node has counted since it requested the donor's copy.
+//
+// These are the exceptions to the README's table:
 //
 //   - A donor that may have forgotten usage never lowers a count. If it has evicted keys of the limit, or its
 //     definition keeps less usage, the higher count wins.
