@@ -52,7 +52,7 @@ func hourly(plans ...*plan) (h history) {
 func recordOf(p *plan, written int64) record {
 	switch p.kind {
 	case kindBucket:
-		return record{kind: p.kind, rate: p.rate, full: span{w: uint64(written) + p.rate.span(10).w}}
+		return record{kind: p.kind, rate: p.rate, full: span{micros: uint64(written) + p.rate.span(10).micros}}
 	case kindLog:
 		return record{kind: p.kind}
 	}

@@ -20,7 +20,7 @@ func (s *Store) listPast(req *request) {
 // encodePast encodes the number of replaced definitions and then each, oldest first, for outlived and
 // regained in lua/holds.lua. offset is Redis's clock minus the local one, in µs.
 func (h history) encodePast(offset int64) []byte {
-	b := []byte{0}
+	b := []byte{0} // the number of definitions that follow
 	for i := 1; i < len(h); i++ {
 		p, next := h[i-1].plan, h[i].plan
 		if p.countsLike(next) {
@@ -53,7 +53,7 @@ func (p *plan) isWindow() bool { return p.kind == kindFixed || p.kind == kindSli
 
 // hasWindowsOf reports whether two windows have the same bounds.
 func (p *plan) hasWindowsOf(next *plan) bool {
-	allBoundsKnown := p.only == bounds{} && next.only == bounds{}
+	allBoundsKnown := p.onlyWindow == bounds{} && next.onlyWindow == bounds{}
 	return p.isWindow() && next.isWindow() && allBoundsKnown && p.window.SameCut(&next.window)
 }
 
@@ -70,7 +70,7 @@ func (p *plan) retention(next *plan, end int64) (align, back int64) {
 		return 0, 0
 	case p.kind == kindLog:
 		return 0, p.per - 1
-	case p.only != bounds{} && end >= p.only.to: // the record's window had ended, with all its events
+	case p.onlyWindow != bounds{} && end >= p.onlyWindow.to: // the record's window had ended, with all its events
 		return 0, 0
 	case p.calendar: // its windows start at no multiple of a period
 		return 0, end - p.boundsAt(end).from

@@ -15,7 +15,9 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// failed wraps an error from this package in a StoreError.
+// This file turns the errors of Redis and of the network into a stint.StoreError with a cause.
+
+// failed wraps an error from this package in a StoreError. unknown says that Redis may have applied the operation.
 func failed(err error, unknown bool) error {
 	if err == nil {
 		return nil
@@ -75,7 +77,7 @@ const echoedArguments = ", with args beginning with"
 // its replies are recognized by type, and those of other clients by their code.
 func isReply(err error) bool {
 	_, ok := errors.AsType[*rueidis.RedisError](err)
-	return ok || code(err) != "" && !disconnected(err)
+	return ok || (code(err) != "" && !disconnected(err)) // "EOF" looks like a code
 }
 
 // replyCause classifies an error reply from Redis. It returns CauseOther for any other error.

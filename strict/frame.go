@@ -7,7 +7,7 @@ type place struct {
 	plan    *plan
 	group   int // -1 if no Redis call is needed
 	request int // index in the group
-	q       question
+	take    mergedTake
 }
 
 // frame is the scratch space of Decide. It is reused only after a successful call, because a

@@ -19,8 +19,8 @@ const (
 
 // freezes counts the times that the process did not run.
 type freezes struct {
-	awakeAt atomic.Int64 // Unix ns, because the monotonic clock can stop with the process
-	seen    atomic.Uint64
+	awakeAt atomic.Int64  // Unix ns, because the monotonic clock can stop with the process
+	seen    atomic.Uint64 // freezes so far; keepAlive also counts each idle period as one
 	checked atomic.Uint64 // the value of seen when the last check of the connections began
 
 	check chan struct{} // guarded by link.mu; closed when the running check ends
@@ -33,7 +33,7 @@ func (f *freezes) observe() uint64 {
 	if gap > minFreeze {
 		f.seen.Add(1) // first, so that no caller finds a recent time and the old count
 	}
-	if gap > awakeEvery/2 {
+	if gap > awakeEvery/2 { // every call gets here, and most need not write
 		f.awakeAt.Store(now)
 	}
 	return f.seen.Load()
@@ -64,6 +64,7 @@ func (s *Store) Refresh(ctx context.Context) {
 // each to find it dead, for TCP, for TLS, for the handshake and for a sentinel or the slots.
 const dialPatience = 5
 
+// refresh waits for a check of the connections that began after the last freeze.
 func (l *link) refresh(ctx context.Context) {
 	f := &l.freezes
 	l.activity.use()
@@ -93,10 +94,13 @@ func (l *link) startCheck() <-chan struct{} {
 	if f.check != nil || l.closed {
 		return f.check
 	}
-	done, seen := make(chan struct{}), f.seen.Load()
+	done := make(chan struct{})
+	seen := f.seen.Load()
 	f.check = done
 	l.done.Go(func() {
-		if c := l.client.Load(); (c == nil || l.redial.Swap(false) || !l.responds(*c)) && l.connect() != nil {
+		c := l.client.Load()
+		needsNewClient := c == nil || l.redial.Swap(false) || !l.responds(*c)
+		if needsNewClient && l.connect() != nil {
 			l.redial.Store(true)
 			l.wake()
 		}

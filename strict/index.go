@@ -10,8 +10,8 @@ import (
 )
 
 // The index maps a hold's ID to its limit and key, so that any node can settle it. Writing, reading and deleting an
-// entry takes three calls. A guard settles its own holds, three for each login, so their entries stay in memory.
-// They cost no calls, and the holds themselves are still in Redis.
+// entry takes three calls. A guard of package authlimit settles its own holds, three for each login, so their entries
+// stay in memory. They cost no calls, and the holds themselves are still in Redis.
 
 // A privateEntry is the index entry of a hold that only this process settles.
 type privateEntry struct {
@@ -19,24 +19,26 @@ type privateEntry struct {
 	expiry *time.Timer
 }
 
-// grace is how long a hold can still be settled after it expires, as on a node with the
+// settleGrace is how long a hold can still be settled after it expires, as on a node with the
 // default PartitionMemory.
-const grace = 20 * time.Minute
+const settleGrace = 20 * time.Minute
 
-// point writes an index entry for each hold in a group, so that it can be settled by ID.
-func (s *Store) point(ctx context.Context, g *group) error {
+// writeIndex writes an index entry for each hold in a group, so that it can be settled by ID.
+// An entry has three lines: the limit, its name and the Redis key of the record.
+func (s *Store) writeIndex(ctx context.Context, g *group) error {
 	for i := range g.requests {
 		req := &g.requests[i]
 		if req.verb != verbHold || req.n == 0 {
 			continue
 		}
 		l := req.plan.limit
-		id, text := req.hold, l.WithBan(0).String()+"\n"+l.Name+"\n"+req.key
+		id := req.hold
+		text := l.WithBan(0).String() + "\n" + l.Name + "\n" + req.key
 		if req.private {
-			s.privateHolds.Store(id, privateEntry{text, time.AfterFunc(req.ttl+grace, func() { s.privateHolds.Delete(id) })})
+			s.privateHolds.Store(id, privateEntry{text, time.AfterFunc(req.ttl+settleGrace, func() { s.privateHolds.Delete(id) })})
 			continue
 		}
-		ms := strconv.FormatInt((micros(req.ttl+grace)+999)/1000, 10)
+		ms := strconv.FormatInt((micros(req.ttl+settleGrace)+999)/1000, 10)
 		if _, err := s.run(ctx, s.scripts.index, []string{s.holdKey(id.String())}, []string{"set", text, ms}); err != nil {
 			return err
 		}
@@ -44,8 +46,8 @@ func (s *Store) point(ctx context.Context, g *group) error {
 	return nil
 }
 
-// pointed parses an index entry into a request for the hold's limit and key.
-func (s *Store) pointed(text string) (request, bool) {
+// parseIndexEntry parses an index entry into a request for the hold's limit and key.
+func (s *Store) parseIndexEntry(text string) (request, bool) {
 	limit, rest, _ := strings.Cut(text, "\n")
 	name, key, ok := strings.Cut(rest, "\n")
 	l, err := stint.ParseLimit(limit)

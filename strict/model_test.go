@@ -56,27 +56,27 @@ func (m *model) take(now, n int64, do bool) (a stint.StoreAnswer) {
 		if a.OK = ok; !ok {
 			retry = m.bucket.RetryAfter(m.state, now, n)
 		} else if m.limit.Algorithm == stint.LeakyBucket {
-			a.Delay = wait(max(m.bucket.ResetAfter(after, now)-m.bucket.Interval(n), 0))
+			a.Delay = roundedWait(max(m.bucket.ResetAfter(after, now)-m.bucket.Interval(n), 0))
 		}
 		if ok && do {
 			m.state = after
 		}
-		a.Remaining, a.ResetAfter = m.bucket.Remaining(m.state, now), wait(m.bucket.ResetAfter(m.state, now))
+		a.Remaining, a.ResetAfter = m.bucket.Remaining(m.state, now), roundedWait(m.bucket.ResetAfter(m.state, now))
 	case m.limit.Algorithm == stint.SlidingLog:
 		retry = m.log.RetryAfter(m.events, now, n)
 		if retry == 0 && do {
 			m.log.Take(&m.events, now, n)
 		}
-		a.Remaining, a.ResetAfter = m.log.Remaining(m.events, now), wait(m.log.ResetAfter(m.events, now))
+		a.Remaining, a.ResetAfter = m.log.Remaining(m.events, now), roundedWait(m.log.ResetAfter(m.events, now))
 	default:
 		f := m.window.Frame(now)
 		retry = m.window.RetryAfter(m.counts, f, now, n)
 		if retry == 0 && do {
 			m.window.Take(&m.counts, f, now, n)
 		}
-		a.Remaining, a.ResetAfter = m.window.Remaining(m.counts, f, now), wait(m.window.ResetAfter(m.counts, f, now))
+		a.Remaining, a.ResetAfter = m.window.Remaining(m.counts, f, now), roundedWait(m.window.ResetAfter(m.counts, f, now))
 	}
-	a.OK, a.RetryAfter = retry == 0, wait(retry)
+	a.OK, a.RetryAfter = retry == 0, roundedWait(retry)
 	return a
 }
 

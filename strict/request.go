@@ -15,7 +15,7 @@ const (
 	verbPeek    = verb(stint.StorePeek)
 	verbReserve = verb(stint.StoreReserve)
 	verbHold    = verb(stint.StoreHold)
-	verbGive    = verbHold + 1 // refund
+	verbRefund  = verbHold + 1 // GIVE in the scripts
 	verbSettle  = verbHold + 2
 	verbBan     = verbHold + 3
 	verbExpire  = verbHold + 4 // expire holds as of a past time
@@ -41,8 +41,8 @@ type request struct {
 	ttl      time.Duration // verbHold
 	private  bool          // verbHold: its index entry stays in this process
 	age      time.Duration // verbSettle: for how long the nodes have counted the cost
-	mark     int64         // verbGive: when the events were counted; see stint.StoreAnswer.Mark
-	reset    bool          // verbGive: refund everything
+	mark     int64         // verbRefund: when the events were counted; see stint.StoreAnswer.Mark
+	reset    bool          // verbRefund: refund everything
 	ban      time.Duration // verbBan: 0 lifts the ban
 	keepsBan bool          // verbBan: an active ban stays as it is
 	asOf     int64         // verbExpire: µs on Redis's clock

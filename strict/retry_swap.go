@@ -5,7 +5,7 @@ package strict
 // Redis's clock.
 type storedBucket struct {
 	full       span   // when it is full again, corrected if the clock went back
-	storedFull uint64 // full.w without that correction
+	storedFull uint64 // full.micros without that correction
 	interval   span   // T
 	base       uint64 // the denominator of the fractions
 	written    int64
@@ -14,9 +14,9 @@ type storedBucket struct {
 
 // readStoredBucket parses what bucket.open in lua/bucket.lua returns, after the time.
 func readStoredBucket(in *reader) (b storedBucket) {
-	b.full.w = in.unsigned()
+	b.full.micros = in.unsigned()
 	b.storedFull = in.unsigned()
-	b.full.f = in.unsigned()
+	b.full.frac = in.unsigned()
 	b.interval = span{in.unsigned(), in.unsigned()}
 	b.base = in.unsigned()
 	b.written = in.whole()
@@ -32,8 +32,8 @@ type bucketSwap struct {
 }
 
 func (w *bucketSwap) encode(b []byte) []byte {
-	b = doubles(b, w.old.storedFull, w.old.full.f, w.old.interval.w, w.old.interval.f, w.old.base)
-	return doubles(b, w.full.w, w.full.f, oneIf(w.provisional))
+	b = doubles(b, w.old.storedFull, w.old.full.frac, w.old.interval.micros, w.old.interval.frac, w.old.base)
+	return doubles(b, w.full.micros, w.full.frac, oneIf(w.provisional))
 }
 
 // swapFor returns the swap that answers a reply with statusChanged.
@@ -57,14 +57,14 @@ func (s *Store) swapFor(req *request, r *reply) *bucketSwap {
 // dates from the last write: with 80 of 100 events used, a limit of 10 a minute is full again a minute
 // after that write. See TestDowngradeRollout.
 func (b *storedBucket) rescale(to *plan, from int64) (full span, capped bool) {
-	oldRate := rate{num: b.interval.w*b.base + b.interval.f, base: b.base}
+	oldRate := rate{num: b.interval.micros*b.base + b.interval.frac, base: b.base}
 	old := record{kind: kindBucket, full: b.full, rate: oldRate, burst: b.burst}
 	full = to.rate.scaled(old.untilFull(from), oldRate)
-	full.w += uint64(from)
+	full.micros += uint64(from)
 
 	usedAtWrite := to.rate.scaled(old.untilFull(b.written), oldRate)
 	most := old.maxCarried(to, b.written)
-	latest := span{most.w + uint64(b.written), most.f}
+	latest := span{most.micros + uint64(b.written), most.frac}
 	if usedAtWrite.after(most) && full.after(latest) {
 		return latest, true
 	}

@@ -176,9 +176,9 @@ func TestSwap(t *testing.T) {
 		if tt.dated {
 			req.change.state = allChanges
 		}
-		old := storedBucket{full: span{w: uint64(noon + tt.used*usMinute)}, interval: span{w: uint64(usMinute)}, base: 1, written: noon}
+		old := storedBucket{full: span{micros: uint64(noon + tt.used*usMinute)}, interval: span{micros: uint64(usMinute)}, base: 1, written: noon}
 		got := s.swapFor(req, &reply{now: now, bucket: old})
-		if got.full != (span{w: uint64(noon + tt.fullAfter*usSecond)}) || got.provisional != tt.provisional {
+		if got.full != (span{micros: uint64(noon + tt.fullAfter*usSecond)}) || got.provisional != tt.provisional {
 			t.Errorf("%s: got %+v", tt.name, got)
 		}
 		if tt.observed && !s.swapFor(req, &reply{now: noon + usSecond, bucket: old}).provisional {
@@ -196,7 +196,7 @@ func TestRefundDropsWhatTheTakeApplied(t *testing.T) {
 	if got.pending != nil || got.restore != 0 || got.retry.swap != nil || got.retry.conversion.ready() {
 		t.Errorf("got %+v, want no pending write, restore or conversion", got)
 	}
-	if got.verb != verbGive || !got.retry.declareAside || got.retry.choice != keepRecord {
+	if got.verb != verbRefund || !got.retry.declareAside || got.retry.choice != keepRecord {
 		t.Errorf("got %+v, want a refund with the take's hash and choice", got)
 	}
 }
@@ -226,7 +226,7 @@ func TestFlagsInSigns(t *testing.T) {
 func TestSwapEncoding(t *testing.T) {
 	old := readStoredBucket(&reader{text: string(doubles(nil, 1, 2, 3, 4, 5, 6, 7, 8, 9))})
 	got := (&bucketSwap{old: old, full: span{10, 11}, provisional: true}).encode(nil)
-	if want := doubles(nil, 2, 3, 4, 5, 6, 10, 11, 1); !bytes.Equal(got, want) || old.full.w != 1 || old.written != 7 || old.burst != (span{8, 9}) {
+	if want := doubles(nil, 2, 3, 4, 5, 6, 10, 11, 1); !bytes.Equal(got, want) || old.full.micros != 1 || old.written != 7 || old.burst != (span{8, 9}) {
 		t.Errorf("got %+v and %x, want %x", old, got, want)
 	}
 }

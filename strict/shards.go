@@ -108,7 +108,7 @@ func (s *Store) shardAddress(key string) string {
 // shard, so that no other shard's failure affects it. A node uses it to choose IDs. It reports true
 // unless [Open] has connected to a Redis Cluster, or the client is a [ShardedClient].
 func (s *Store) Colocated(key string, id stint.HoldID) bool {
-	home := s.shardAddress("{" + part(key) + "}")
+	home := s.shardAddress("{" + keyPart(key) + "}")
 	return home == "" || home == s.shardAddress(s.holdKey(id.String()))
 }
 
@@ -147,7 +147,7 @@ func (t *topology) probe(ctx context.Context, c rueidis.Client, f *freezes) bool
 	var probes sync.WaitGroup
 	for _, s := range t.shards {
 		probes.Go(func() {
-			s.silent.Store(true)
+			s.silent.Store(true) // until it replies, so that checkCluster can replace a hung primary meanwhile
 			err := c.Do(ctx, s.probeCommand(c)).Error()
 			if err != nil && ctx.Err() == nil { // the first attempt may only have found a stale connection
 				err = c.Do(ctx, s.probeCommand(c)).Error()
@@ -230,7 +230,9 @@ func (l *link) loadTopology(c rueidis.Client) {
 	command := c.B().ClusterSlots().Build()
 	var previous []*shard
 	if old := l.topology.Load(); old != nil {
-		command, previous = command.SetSlot(old.prefer((*shard).responsive).probeKey), old.shards
+		// The slot routes the command to a primary that replies.
+		command = command.SetSlot(old.prefer((*shard).responsive).probeKey)
+		previous = old.shards
 	}
 	ranges, _ := c.Do(ctx, command).ToArray()
 	var owners [clusterSlots]string
@@ -238,7 +240,8 @@ func (l *link) loadTopology(c rueidis.Client) {
 	for _, r := range ranges {
 		first, last, addr := slotRange(r)
 		for slot := max(first, 0); slot <= min(last, clusterSlots-1); slot++ {
-			owners[slot], byAddr[addr] = addr, nil
+			owners[slot] = addr
+			byAddr[addr] = nil // its shard is made below
 		}
 	}
 	t := new(topology)
@@ -253,7 +256,7 @@ func (l *link) loadTopology(c rueidis.Client) {
 		s := newShard()
 		s.addr, s.probeKey = addr, key
 		if at := slices.IndexFunc(previous, func(p *shard) bool { return p.addr == addr && p.probeKey == key }); at >= 0 {
-			s = previous[at]
+			s = previous[at] // keeps its health and its count of calls
 		}
 		byAddr[addr], t.shards = s, append(t.shards, s)
 	}

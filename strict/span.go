@@ -8,11 +8,13 @@ import (
 	"github.com/stint-go/stint/bucket"
 )
 
-// span is a length of time as scripts count it: whole microseconds w and f/base of one.
+// span is a length of time as scripts count it: micros + frac/base microseconds, with the base of its rate.
 // Both are whole numbers below 2^53, which a double holds exactly.
-type span struct{ w, f uint64 }
+type span struct{ micros, frac uint64 }
 
-func (s span) after(t span) bool { return s.w > t.w || s.w == t.w && s.f > t.f }
+func (s span) after(t span) bool {
+	return s.micros > t.micros || (s.micros == t.micros && s.frac > t.frac)
+}
 
 const (
 	maxBase  = 1 << 52 // the sum of two fractions stays below 2^53
@@ -28,7 +30,8 @@ type rate struct {
 }
 
 func newRate(events, perNanos int64) rate {
-	num, den := big.NewInt(perNanos), new(big.Int).Mul(big.NewInt(events), big.NewInt(1000))
+	num := big.NewInt(perNanos)
+	den := new(big.Int).Mul(big.NewInt(events), big.NewInt(1000))
 	g := new(big.Int).GCD(nil, nil, num, den)
 	num.Quo(num, g)
 	den.Quo(den, g)
@@ -38,6 +41,7 @@ func newRate(events, perNanos int64) rate {
 		r.num, r.base = num.Uint64(), den.Uint64()
 		return r
 	}
+	// The denominator is too large for a script, so T is rounded up to a multiple of 1/maxBase.
 	num.Lsh(num, 52)
 	up, rest := num.QuoRem(num, den, new(big.Int))
 	if rest.Sign() > 0 {
@@ -50,12 +54,12 @@ func newRate(events, perNanos int64) rate {
 // span returns n·T, capped at maxWhole.
 func (r rate) span(n int64) span {
 	hi, lo := bits.Mul64(uint64(max(n, 0)), r.num)
-	if hi >= r.base {
-		return span{w: maxWhole}
+	if hi >= r.base { // the quotient exceeds 64 bits, and Div64 would panic
+		return span{micros: maxWhole}
 	}
 	w, f := bits.Div64(hi, lo, r.base)
 	if w >= maxWhole {
-		return span{w: maxWhole}
+		return span{micros: maxWhole}
 	}
 	return span{w, f}
 }
@@ -63,14 +67,15 @@ func (r rate) span(n int64) span {
 // state returns a bucket that is full at time s. It is exact except for rounded rates, where it
 // rounds up to the bucket's resolution.
 func (r rate) state(s span) bucket.State {
-	hi, lo := bits.Mul64(s.f, 1000)
+	// Split the fraction of a microsecond into whole nanoseconds and rem/r.den of one.
+	hi, lo := bits.Mul64(s.frac, 1000)
 	ns, rest := bits.Div64(hi, lo, r.base)
 	hi, lo = bits.Mul64(rest, r.den)
 	rem, left := bits.Div64(hi, lo, r.base)
 	if left > 0 {
 		rem++
 	}
-	at := int64(s.w*1000 + ns)
+	at := int64(s.micros*1000 + ns)
 	if rem >= r.den {
 		return bucket.State{At: at + 1}
 	}
@@ -80,9 +85,9 @@ func (r rate) state(s span) bucket.State {
 // scaled converts a span at rate from to the same number of events at rate r. It rounds up, so
 // that changing a limit never creates events.
 func (r rate) scaled(s span, from rate) span {
-	// s/base′ ÷ num′/base′ · num/base, in parts of 1/base
-	n := new(big.Int).Mul(big.NewInt(int64(s.w)), new(big.Int).SetUint64(from.base))
-	n.Add(n, new(big.Int).SetUint64(s.f))
+	// s has (s.micros·from.base + s.frac) ÷ from.num events. Each takes r.num units of 1/r.base µs.
+	n := new(big.Int).Mul(big.NewInt(int64(s.micros)), new(big.Int).SetUint64(from.base))
+	n.Add(n, new(big.Int).SetUint64(s.frac))
 	n.Mul(n, new(big.Int).SetUint64(r.num))
 	n, rest := n.QuoRem(n, new(big.Int).SetUint64(from.num), new(big.Int))
 	if rest.Sign() > 0 {
@@ -90,13 +95,13 @@ func (r rate) scaled(s span, from rate) span {
 	}
 	w, f := n.QuoRem(n, new(big.Int).SetUint64(r.base), new(big.Int))
 	if !w.IsUint64() || w.Uint64() >= maxWhole {
-		return span{w: maxWhole}
+		return span{micros: maxWhole}
 	}
 	return span{w.Uint64(), f.Uint64()}
 }
 
-// up rounds nanoseconds up to whole microseconds, the resolution of Redis's clock.
-func up(ns int64) int64 {
+// ceilToMicro rounds nanoseconds up to whole microseconds, the resolution of Redis's clock.
+func ceilToMicro(ns int64) int64 {
 	if ns > math.MaxInt64-999 {
 		return ns
 	}

@@ -9,8 +9,8 @@ import (
 
 // micros is a span of a rate, exactly.
 func (r rate) micros(s span) *big.Rat {
-	return new(big.Rat).Add(new(big.Rat).SetInt64(int64(s.w)), new(big.Rat).SetFrac(
-		new(big.Int).SetUint64(s.f), new(big.Int).SetUint64(r.base)))
+	return new(big.Rat).Add(new(big.Rat).SetInt64(int64(s.micros)), new(big.Rat).SetFrac(
+		new(big.Int).SetUint64(s.frac), new(big.Int).SetUint64(r.base)))
 }
 
 // one is T, exactly.
@@ -28,13 +28,13 @@ func TestSpans(t *testing.T) {
 		n := rnd.Int64N(1 << rnd.IntN(40))
 		s := from.span(n)
 		exact := new(big.Rat).Mul(from.one(), new(big.Rat).SetInt64(n))
-		if s.w < maxWhole && from.micros(s).Cmp(exact) != 0 {
+		if s.micros < maxWhole && from.micros(s).Cmp(exact) != 0 {
 			t.Fatalf("%d events at %+v: got %+v", n, from, s)
 		}
-		s.w >>= 8 // parts of an event
+		s.micros >>= 8 // parts of an event
 		want := new(big.Rat).Mul(from.micros(s), new(big.Rat).Quo(to.one(), from.one()))
 		got := to.scaled(s, from)
-		if got.w >= maxWhole {
+		if got.micros >= maxWhole {
 			continue
 		}
 		off := new(big.Rat).Sub(to.micros(got), want)
