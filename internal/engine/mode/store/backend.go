@@ -10,7 +10,7 @@ import (
 )
 
 // A Backend is the shared store. It has the contract of stint.Store, over this package's
-// types. Errors other than engine.ErrNoHold should be of type *Error.
+// types. Errors other than replica.ErrNoHold should be of type *Error.
 type Backend interface {
 	// Decide sets the decision and Receipt.StoreMark of each result. It must not retain its slices,
 	// even after a failure.
@@ -35,12 +35,12 @@ type Backend interface {
 // stint.StoreAsk.
 type BackendRequest struct {
 	op.Request
-	Spec       any // Policy.Spec
-	Pending    int64
+	Spec       any   // Policy.Spec
+	Pending    int64 // events of the pending write
 	PendingAge time.Duration
 	Sequence   uint64 // of the pending write; 0 if there is none
-	Seen       int64
-	Charge     bool // the pending write includes a charge
+	Seen       int64  // the usage to start from if the backend has no record; see restore.go
+	Charge     bool   // the pending write includes a charge
 
 	recount func() int64 // returns Seen after an idle period, whose end may reveal a loss
 

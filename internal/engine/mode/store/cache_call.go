@@ -66,7 +66,7 @@ func (l *Limit) prepare(now int64, p *Policy, r *BackendRequest, purpose callPur
 			r.cached.lease = lease{
 				left:      leaseSize(r.N, recent, k.leases.lastSize, k.headroom(p)),
 				expiresAt: min(now+life, p.until),
-				receipt:   op.Receipt{Route: op.Store, Confirmed: true, At: now, Node: l.c.x.Self, Mark: mark, StoreDef: p.def},
+				receipt:   op.Receipt{Route: op.Store, Confirmed: true, At: now, Node: l.c.executor.Self, Mark: mark, StoreDef: p.def},
 			}
 			r.N += r.cached.lease.left
 		}
@@ -91,7 +91,7 @@ func leasable(p *Policy, kind op.Kind) bool {
 
 // renew leases more events for a busy key before it runs out.
 func (l *Limit) renew(key string, hash uint64) {
-	now := l.c.x.Now()
+	now := l.c.executor.Now()
 	p := l.policyFor(hash, now)
 	used, banned := l.usage(hash, now)
 	if !p.Strict || p.constant || banned {
@@ -110,7 +110,7 @@ func (l *Limit) renew(key string, hash uint64) {
 // sendCached is send for prepared requests. A lease never causes a denial: if one may have, it is left
 // out or returned, and the requests are sent again.
 func (c *Coordinator) sendCached(ctx context.Context, requests []BackendRequest, into []op.Result) error {
-	start := c.x.Now()
+	start := c.executor.Now()
 	err := c.send(ctx, requests, into)
 	if err == nil && anyDenied(into) {
 		mayFitNow := false
@@ -153,7 +153,9 @@ func (r *BackendRequest) removeLease() bool {
 // removeAppliedWrite removes the pending write and the usage to restore, which the backend applies even if
 // it denies r.
 func (r *BackendRequest) removeAppliedWrite() {
-	r.Pending, r.Sequence, r.Charge = 0, 0, false
+	r.Pending = 0
+	r.Sequence = 0
+	r.Charge = false
 	r.Seen, r.knowledge = 0, storeapi.Knowledge{}
 }
 
@@ -166,7 +168,9 @@ func isBackendFault(ctx context.Context, err error) bool {
 // finish updates the cache with the outcome of a request that was sent at start. taken reports that the
 // backend has allowed all requests of the call. finish makes res agree with what the cache will say next.
 func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res *op.Result, taken bool, err error) {
-	c, k, now := &r.cached, r.cached.k, l.c.x.Now()
+	c := &r.cached
+	k := r.cached.k
+	now := l.c.executor.Now()
 	var fault error
 	if isBackendFault(ctx, err) {
 		fault = err
@@ -187,7 +191,8 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 	if err != nil {
 		return
 	}
-	k.remaining, k.resetAt = res.Remaining, saturate.Add(now, res.ResetAfter)
+	k.remaining = res.Remaining
+	k.resetAt = saturate.Add(now, res.ResetAfter)
 
 	if !res.OK && deniesNextTake(r, k.denials.refunds) {
 		until, remembered := k.rememberDenial(now, r.N-c.lease.left, c.defEndsAt, res)
@@ -205,7 +210,8 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 
 	k.expireLeases(s, now)
 	if left := k.leases.left(); left > 0 { // used for the backend, but available to the caller
-		res.Remaining, res.ResetAfter = saturate.Add(res.Remaining, left), k.resetAfter(now, left)
+		res.Remaining = saturate.Add(res.Remaining, left)
+		res.ResetAfter = k.resetAfter(now, left)
 	}
 }
 
@@ -230,8 +236,8 @@ func deniesNextTake(r *BackendRequest, refunds uint64) bool {
 // qualify keeps a result from presenting other nodes' leases as final. They come back within leaseLife.
 func (l *Limit) qualify(r *BackendRequest, res *op.Result) {
 	res.Provisional = res.Provisional && l.Leases() && !res.Banned
-	if res.Provisional && !res.OK && r.Kind != op.Usage { // it is final if this node's own usage explains it
-		res.Provisional = l.c.x.Table.Peek(l.handle, r.Hash, l.c.x.Now(), max(r.N, r.total)).OK
+	if res.Provisional && !res.OK && r.Kind != op.Usage { // a denial is final if this node's own usage explains it
+		res.Provisional = l.c.executor.Table.Peek(l.handle, r.Hash, l.c.executor.Now(), max(r.N, r.total)).OK
 	}
 	if res.Provisional && res.RetryAfter != bucket.Never {
 		res.RetryAfter = min(res.RetryAfter, leaseLife)

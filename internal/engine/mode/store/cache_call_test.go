@@ -230,7 +230,7 @@ func TestProvisionalResult(t *testing.T) {
 		{name: "never fits", kind: op.Take, retryAfter: bucket.Never, want: true},
 	} {
 		f := newFixture(t, bucketDef, Config{Leases: !tc.gossip})
-		f.c.x.Table.Spend(f.l.handle, f.hash, f.now, tc.used, false)
+		f.c.executor.Table.Spend(f.l.handle, f.hash, f.now, tc.used, false)
 		res := op.Result{Result: table.Result{OK: tc.ok, RetryAfter: tc.retryAfter}, Banned: tc.banned, Provisional: !tc.final}
 		f.l.qualify(&BackendRequest{Request: *f.request(tc.kind, 1)}, &res)
 		wantRetryAfter := tc.retryAfter

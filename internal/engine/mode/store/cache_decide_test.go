@@ -86,7 +86,7 @@ func TestRememberedDenial(t *testing.T) {
 		f.entry().denials.last.banned = tc.banned
 		res := f.do(t, f.request(tc.kind, 2))
 		expect(t, tc.name, []any{len(f.sent), res.OK, res.RetryAfter, res.Banned}, []any{tc.calls, false, second, tc.banned})
-		f.c.x.Table.EachLimit(func(_ *table.Limit, allowed, denied int64) {
+		f.c.executor.Table.EachLimit(func(_ *table.Limit, allowed, denied int64) {
 			expect(t, tc.name+": allowed, denied", []int64{allowed, denied}, "[0 4]")
 		})
 	}

@@ -57,7 +57,7 @@ func (d *denial) largerRetryAt(n int64) (retryAt int64, ok bool) {
 // slides reports whether k's events expire gradually, at times that depend on when they were taken.
 func (k *cachedKey) slides() bool {
 	_, sliding := k.def.Window.Period()
-	return k.def.Kind == table.Log || k.def.Kind == table.Window && sliding
+	return k.def.Kind == table.Log || (k.def.Kind == table.Window && sliding)
 }
 
 // denied returns the remembered denial of a take of n events, if there is one.

@@ -12,7 +12,7 @@ import (
 func TestChangeEndsTheLease(t *testing.T) {
 	for name, change := range map[string]func(f *fixture){
 		"policy":   func(f *fixture) { f.l.SetPolicy(*f.l.policy.Load()) },
-		"override": func(f *fixture) { f.c.x.Table.SetOverride(f.l.handle, f.hash, f.now, fixedDef, f.now+60*second) },
+		"override": func(f *fixture) { f.c.executor.Table.SetOverride(f.l.handle, f.hash, f.now, fixedDef, f.now+60*second) },
 	} {
 		f := newLeasedFixture(t, false)
 		change(f)

@@ -7,13 +7,13 @@ import (
 )
 
 // charge makes its events a pending write, so the backend applies them once even if it is failing
-// now. It then peeks at one more.
+// now. It then peeks at one more event. That peek delivers the write, and fills res.
 func (l *Limit) charge(ctx context.Context, req *op.Request, res *op.Result) error {
-	c, now := l.c, l.c.x.Now()
+	c, now := l.c, l.c.executor.Now()
 	p := l.policyFor(req.Hash, now)
 	writes := 0
 	if !l.handle.Exempt(req.Hash, now) {
-		l.handle.ChargeDef(req.Hash, now)
+		l.handle.ChargeDef(req.Hash, now) // returns a blocked key without usage to its limit's definition
 		// The write is queued first, so that no other request restores a lost key with these events too.
 		var wake bool
 		writes, wake = l.queueWrite(req.Key, req.Hash, now, req.N, req.N, l.chargeUrgentAt(&p, req.Hash, now), unansweredTake{})
@@ -21,18 +21,18 @@ func (l *Limit) charge(ctx context.Context, req *op.Request, res *op.Result) err
 			defer c.wake()
 		}
 	}
-	c.x.Record(req)
+	c.executor.Record(req)
 	l.forgetDenial(req.Hash)         // its wait is now too short
 	if p.constant && c.available() { // a blocked key's peek does not reach the backend
 		l.flushKey(ctx, req.Hash)
 	}
 	next := req.Peek(1)
 	for range max(writes, 1) { // a request carries only the oldest write
-		err := l.tryDecide(ctx, c.x.Now(), &next, res, false)
+		err := l.tryDecide(ctx, c.executor.Now(), &next, res, false)
 		if asFailure(err) != nil {
 			return l.fallback.Decide(c.retryAfter(), req, res)
 		}
-		if err == nil && res.Banned && res.Source != op.SourceStrict && c.available() { // nor does a banned key's
+		if err == nil && res.Banned && res.Source != op.SourceStrict && c.available() { // the table has answered the peek
 			l.flushKey(ctx, req.Hash)
 		}
 		if err != nil || res.Source != op.SourceStrict {

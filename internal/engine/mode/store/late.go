@@ -10,6 +10,8 @@ import (
 	"github.com/stint-go/stint/internal/engine/storeapi"
 )
 
+// This file tracks late calls: those that continue in the backend after their caller has stopped waiting.
+
 // "Late and lost replies" in strict/README.md has the ordinary case. The refund of a late response includes any lease
 // that it granted. If the response is lost, the count can be wrong in these cases:
 //   - Without gossip, the pending write can miss events. On a single node, it misses at most the amount of the key's
@@ -30,7 +32,7 @@ func (c *Coordinator) trackLateCall(err error) {
 	defer c.mu.Unlock()
 	if len(c.late) == cap(c.late) {
 		c.late = slices.DeleteFunc(c.late, (*storeapi.LateCall).Finished)
-		c.late = slices.Grow(c.late, len(c.late))
+		c.late = slices.Grow(c.late, len(c.late)) // or a nearly full list would be scanned at every call
 	}
 	c.late = append(c.late, call)
 }

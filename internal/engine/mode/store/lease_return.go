@@ -62,11 +62,11 @@ func (l *lease) refundable(now int64) int64 {
 // lease, and would then refund other events. Leases therefore wait until it has said that it has not,
 // or are dropped if it cannot say. That also keeps a hung shard from costing a timeout for each.
 func (l *Limit) giveBack(ctx context.Context, u *unusedLease) {
-	n := u.refundable(l.c.x.Now())
+	n := u.refundable(l.c.executor.Now())
 	if n == 0 || u.receipt.At <= l.c.loss.leasesForfeitedAt.Load() {
 		return
 	}
-	err := ErrCircuitOpen
+	err := ErrCircuitOpen // stands for a refund that was not sent
 	if !l.c.mayHaveLostData() {
 		about := storeapi.Refund{Knowledge: storeapi.Knowledge{Lease: true, Stamp: u.stamp}, Date: l.dateAfterChange(u.hash, &u.receipt)}
 		_, err = l.returnToBackend(ctx, u.key, n, u.receipt.StoreMark, about)
@@ -74,7 +74,7 @@ func (l *Limit) giveBack(ctx context.Context, u *unusedLease) {
 	switch {
 	case !isBackendFault(ctx, err): // refunded, or the caller has given up
 	case !l.c.cfg.DetectsLoss:
-		l.c.loss.leasesForfeitedAt.Store(l.c.x.Now())
+		l.c.loss.leasesForfeitedAt.Store(l.c.executor.Now())
 	case !outcomeUnknown(err) && !keyUnusable(err): // certainly not refunded, so the next sweep tries again
 		s := l.cache.shard(u.hash)
 		s.mu.Lock()
@@ -88,7 +88,7 @@ func (c *Coordinator) sweepCaches(ctx context.Context, all bool) {
 	var workers sync.WaitGroup
 	slots := make(chan struct{}, flushConcurrency)
 	for _, l := range c.strictLimits() {
-		for _, u := range l.sweep(c.x.Now(), all) {
+		for _, u := range l.sweep(c.executor.Now(), all) {
 			slots <- struct{}{}
 			workers.Go(func() {
 				l.giveBack(ctx, &u)

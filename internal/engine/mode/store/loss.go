@@ -11,7 +11,7 @@ import (
 // lossCheckInterval is how often a node without gossip asks whether the backend has lost data.
 const lossCheckInterval = int64(5 * time.Second)
 
-// A lossState tracks whether the backend may have lost data. Its times are never at first.
+// A lossState tracks whether the backend may have lost data. Its atomic times start at the constant never.
 type lossState struct {
 	// suspectedAt is the last time at which the backend may have lost data: that of a failed call, since the
 	// backend may have restarted, or that of a check that found a loss.
@@ -37,7 +37,7 @@ func (c *Coordinator) pollLoss(ctx context.Context, now int64) {
 	state := c.state()
 	failing := state.Open() || state.Degraded()
 	idle := c.polling.idle.Load() != nil
-	if !c.cfg.Leases || failing || idle || !lossCheckDue(now, c.loss.nextCheck, c.mayHaveLostData()) {
+	if c.gossips() || failing || idle || !lossCheckDue(now, c.loss.nextCheck, c.mayHaveLostData()) {
 		return
 	}
 	c.loss.nextCheck = now + lossCheckInterval
@@ -65,7 +65,7 @@ func (c *Coordinator) checkLoss(ctx context.Context) error {
 	count, err := c.cfg.Backend.DataLosses(ctx)
 	c.trackLateCall(err)
 	if c.loss.backendCount >= 0 && count > c.loss.backendCount {
-		suspectedAt = c.x.Now()
+		suspectedAt = c.executor.Now()
 		c.recordLoss(suspectedAt)
 	}
 	c.loss.backendCount = count
@@ -79,7 +79,7 @@ func (c *Coordinator) checkLoss(ctx context.Context) error {
 func (c *Coordinator) recordLoss(now int64) {
 	c.loss.leasesForfeitedAt.Store(now)
 	c.loss.suspectedAt.Store(now)
-	if c.cfg.Leases {
+	if !c.gossips() {
 		c.loss.reported.Add(1)
 		c.cfg.Logger.Error("strict store may have lost data: nodes without gossip cannot restore all usage")
 	}

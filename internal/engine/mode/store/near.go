@@ -7,6 +7,8 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
+// This file lets a node that gossips decide from its table while a key's usage is below the fraction Policy.Near.
+
 // With gossip, near exceeds a limit L by the usage that the store has not yet received. Let u be the events that one
 // node has allowed in memory and not yet written. The store stops allowing takes at L, so at its last allowed take the
 // cluster has allowed at most L plus the sum of all nodes' u. After that, a node still allows takes in memory only if
@@ -27,13 +29,13 @@ func (p *Policy) nearThreshold() int64 {
 	if threshold := p.Near * float64(p.Burst); threshold < float64(p.Burst) {
 		return int64(threshold)
 	}
-	return p.Burst - 1
+	return p.Burst - 1 // the last event always needs the backend
 }
 
 // decideNear decides req in memory if the key stays within the threshold, and reports
 // whether it did. Holds always go to the backend, so that any node can settle them there.
 func (l *Limit) decideNear(now int64, p *Policy, req *op.Request, res *op.Result) bool {
-	x := l.c.x
+	x := l.c.executor
 	switch {
 	case req.Kind == op.Hold, req.Kind == op.Wait && x.Table.Banned(l.handle, req.Hash, now):
 		return false
@@ -58,7 +60,7 @@ func (l *Limit) decideNear(now int64, p *Policy, req *op.Request, res *op.Result
 // urgentAt returns the size at which the pending write of a key with the given usage becomes urgent.
 // As in gossip, that is sooner when less headroom is left.
 func (l *Limit) urgentAt(p *Policy, used int64) int64 {
-	return max((p.nearThreshold()-used)/(2*int64(l.c.x.Table.Nodes())), 1)
+	return max((p.nearThreshold()-used)/(2*int64(l.c.executor.Table.Nodes())), 1)
 }
 
 // recheckFor bounds how long rechecks repeat, so that an idle node does not poll a key that others keep busy.
@@ -67,10 +69,10 @@ const recheckFor = int64(10 * time.Second)
 // recheck makes the flusher send a key's usage again if the backend may lack some of it. The key may have no
 // further request that would. The flusher waits until the node has its peers' updates up to now.
 func (l *Limit) recheck(r *BackendRequest, res *op.Result) {
-	if !res.Provisional || l.c.cfg.Leases {
+	if !res.Provisional || !l.c.gossips() {
 		return
 	}
-	now := l.c.x.Now()
+	now := l.c.executor.Now()
 	isRecheck := r.Kind == op.Peek && r.N == 0 && r.Sequence == 0
 	if !isRecheck {
 		l.recheckUntil.Store(now + recheckFor)
@@ -83,7 +85,7 @@ func (l *Limit) recheck(r *BackendRequest, res *op.Result) {
 // HasRoom reports whether a take of n events is below the key's threshold or, without gossip, covered by
 // a lease.
 func (l *Limit) HasRoom(hash uint64, n int64) bool {
-	now := l.c.x.Now()
+	now := l.c.executor.Now()
 	p := l.policyFor(hash, now)
 	if l.c.nearEnabled(&p) {
 		used, _ := l.usage(hash, now)

@@ -31,7 +31,7 @@ func (c *Coordinator) checkPart(ctx context.Context) {
 		return
 	}
 	var err error
-	if p := o.limit.policyFor(o.hash, c.x.Now()); p.Strict {
+	if p := o.limit.policyFor(o.hash, c.executor.Now()); p.Strict {
 		err = c.sendOne(ctx, o.limit.syncRequest(&p, o.key, o.hash))
 	}
 	if !partial(err) || keyUnusable(err) {

@@ -10,6 +10,8 @@ import (
 	"github.com/stint-go/stint/internal/engine/storeapi"
 )
 
+// This file finds out whether the backend's server forbids or lacks a command that strict limits need.
+
 // A supportState is the result of checkSupport, and when to repeat it.
 type supportState struct {
 	missing         atomic.Pointer[storeapi.Unsupported] // nil if the backend supports everything
@@ -32,6 +34,7 @@ const supportInterval = int64(2 * time.Second)
 func (c *Coordinator) checkSupport(ctx context.Context, now int64) {
 	refusals := c.circuit.failures[causeForbidden].Load() + c.circuit.failures[causeScript].Load()
 	due := refusals != c.support.checkedRefusals.Load() || c.support.missing.Load() != nil
+	// A new refusal shows that the server responds, even if refusals have opened the breaker.
 	unreachable := c.state().Open() && refusals <= max(c.support.checkedRefusals.Load(), 0)
 	if !c.cfg.Probes || !due || unreachable || now < c.support.nextCheck {
 		return
