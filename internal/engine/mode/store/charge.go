@@ -13,7 +13,7 @@ func (l *Limit) charge(ctx context.Context, req *op.Request, res *op.Result) err
 	p := l.policyFor(req.Hash, now)
 	writes := 0
 	if !l.handle.Exempt(req.Hash, now) {
-		l.handle.ChargeDef(req.Hash, now) // returns a blocked key without usage to its limit's definition
+		l.handle.ChargeDef(req.Hash, now) // moves a blocked key without usage back to its limit's definition
 		// The write is queued first, so that no other request restores a lost key with these events too.
 		var wake bool
 		writes, wake = l.queueWrite(req.Key, req.Hash, now, req.N, req.N, l.chargeUrgentAt(&p, req.Hash, now), unansweredTake{})
