@@ -10,6 +10,13 @@ import (
 	"time"
 )
 
+// A host picks ports in sequence from this range, for port 0 and for outgoing streams.
+const (
+	firstEphemeralPort = 40000
+	lastEphemeralPort  = 65535
+	maxPortTries       = 20000
+)
+
 // Host is one IP address on a [Network], with its sockets. It implements
 // cluster.Transport. Get one from [Network.Host].
 type Host struct {
@@ -20,7 +27,7 @@ type Host struct {
 	listeners map[uint16]*listener
 	packets   map[uint16]*packetConn
 	conns     map[*conn]bool
-	last      uint16 // the last port chosen for a caller who asked for 0
+	lastPort  uint16 // the last port chosen for a caller who asked for 0
 }
 
 // Host returns the host with the given IP address, creating it if needed. It panics if
@@ -37,10 +44,10 @@ func (n *Network) Host(ip string) *Host {
 		listeners: make(map[uint16]*listener),
 		packets:   make(map[uint16]*packetConn),
 		conns:     make(map[*conn]bool),
-		last:      39999,
+		lastPort:  firstEphemeralPort - 1,
 	}
 	n.hosts[addr] = h
-	broadcastLocked(&n.moved)
+	broadcastLocked(&n.topologyChanged)
 	return h
 }
 
@@ -123,7 +130,7 @@ func (h *Host) bindLocked(addr string, taken func(uint16) bool) (uint16, error) 
 		}
 		return uint16(port), nil
 	}
-	for range 20000 {
+	for range maxPortTries {
 		p := h.portLocked()
 		if !taken(p) {
 			return p, nil
@@ -133,11 +140,11 @@ func (h *Host) bindLocked(addr string, taken func(uint16) bool) (uint16, error) 
 }
 
 func (h *Host) portLocked() uint16 {
-	if h.last == 65535 {
-		h.last = 39999
+	if h.lastPort == lastEphemeralPort {
+		h.lastPort = firstEphemeralPort - 1
 	}
-	h.last++
-	return h.last
+	h.lastPort++
+	return h.lastPort
 }
 
 func (h *Host) dial(ctx context.Context, addr string) (*conn, error) {
@@ -150,22 +157,22 @@ func (h *Host) dial(ctx context.Context, addr string) (*conn, error) {
 		n := h.net
 		n.mu.Lock()
 		p := pair{h.ip, to.Addr()}
-		far, moved := n.hosts[to.Addr()], n.moved
+		far, topologyChanged := n.hosts[to.Addr()], n.topologyChanged
 		_, stalled := n.cutSinceLocked(p)
 		if far == nil || stalled {
 			n.mu.Unlock()
-			if err := sleep(ctx, moved, time.Time{}); err != nil {
+			if err := sleep(ctx, topologyChanged, time.Time{}); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		there := time.Now().Add(n.transitLocked(p) + n.transitLocked(pair{p.to, p.from}))
+		connectedAt := time.Now().Add(n.transitLocked(p) + n.transitLocked(pair{p.to, p.from}))
 		n.mu.Unlock()
-		if err := sleep(ctx, nil, there); err != nil {
+		if err := sleep(ctx, nil, connectedAt); err != nil {
 			return nil, err
 		}
 		n.mu.Lock()
-		if _, stalled := n.cutSinceLocked(p); stalled {
+		if _, stalled := n.cutSinceLocked(p); stalled { // a partition began during the round trip
 			n.mu.Unlock()
 			continue
 		}
@@ -186,9 +193,9 @@ func (h *Host) connectLocked(far *Host, to netip.AddrPort) (*conn, error) {
 	return near, nil
 }
 
-// sleep waits until moved is closed, the time until (if not zero) arrives, or ctx
+// sleep waits until topologyChanged is closed, the time until (if not zero) arrives, or ctx
 // ends. It returns an error only in the last case.
-func sleep(ctx context.Context, moved <-chan struct{}, until time.Time) error {
-	pause(ctx.Done(), moved, until)
+func sleep(ctx context.Context, topologyChanged <-chan struct{}, until time.Time) error {
+	pause(ctx.Done(), topologyChanged, until)
 	return ctx.Err()
 }

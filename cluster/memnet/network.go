@@ -22,6 +22,7 @@ type Faults struct {
 // resend is the retransmission delay of a lost stream segment.
 const resend = 200 * time.Millisecond
 
+// pair is one direction between two hosts.
 type pair struct{ from, to netip.Addr }
 
 // Network is a set of hosts and the connections between them. Create one with [New].
@@ -29,24 +30,24 @@ type Network struct {
 	seed uint64
 
 	// mu guards everything in the network: hosts, sockets, buffers and faults.
-	mu    sync.Mutex
-	hosts map[netip.Addr]*Host
-	all   Faults
-	pairs map[pair]Faults
-	cuts  map[pair]time.Time // when each partition began
-	dice  map[pair]*rand.Rand
-	moved chan struct{} // closed and replaced when hosts or cuts change
+	mu              sync.Mutex
+	hosts           map[netip.Addr]*Host
+	all             Faults
+	pairs           map[pair]Faults
+	cuts            map[pair]time.Time // when each partition began
+	dice            map[pair]*rand.Rand
+	topologyChanged chan struct{} // closed and replaced when hosts or cuts change
 }
 
 // New returns an empty network without faults. seed determines its random choices.
 func New(seed uint64) *Network {
 	return &Network{
-		seed:  seed,
-		hosts: make(map[netip.Addr]*Host),
-		pairs: make(map[pair]Faults),
-		cuts:  make(map[pair]time.Time),
-		dice:  make(map[pair]*rand.Rand),
-		moved: make(chan struct{}),
+		seed:            seed,
+		hosts:           make(map[netip.Addr]*Host),
+		pairs:           make(map[pair]Faults),
+		cuts:            make(map[pair]time.Time),
+		dice:            make(map[pair]*rand.Rand),
+		topologyChanged: make(chan struct{}),
 	}
 }
 
@@ -73,7 +74,7 @@ func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cutLocked(p)
-	broadcastLocked(&n.moved)
+	broadcastLocked(&n.topologyChanged)
 }
 
 // Split partitions the given hosts from all other existing hosts, in both directions.
@@ -95,7 +96,7 @@ func (n *Network) Split(side ...string) {
 			n.cutLocked(pair{ip, in})
 		}
 	}
-	broadcastLocked(&n.moved)
+	broadcastLocked(&n.topologyChanged)
 }
 
 // Heal removes all partitions. It does not change the configured [Faults].
@@ -103,7 +104,7 @@ func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cuts)
-	broadcastLocked(&n.moved)
+	broadcastLocked(&n.topologyChanged)
 }
 
 // BreakStreams resets every stream between two hosts; both ends see an error
@@ -145,12 +146,12 @@ func (n *Network) waitLocked(a, b <-chan struct{}, until time.Time) {
 
 // cutSinceLocked returns when streams between the pair stalled, and whether they did.
 func (n *Network) cutSinceLocked(p pair) (since time.Time, ok bool) {
-	there, a := n.cuts[p]
-	back, b := n.cuts[pair{p.to, p.from}]
-	if a && (!b || there.Before(back)) {
-		return there, true
+	outSince, outCut := n.cuts[p]
+	backSince, backCut := n.cuts[pair{p.to, p.from}]
+	if outCut && (!backCut || outSince.Before(backSince)) {
+		return outSince, true
 	}
-	return back, b
+	return backSince, backCut
 }
 
 func (n *Network) faultsLocked(p pair) Faults {
@@ -160,6 +161,7 @@ func (n *Network) faultsLocked(p pair) Faults {
 	return n.all
 }
 
+// diceLocked returns the pair's own random sequence.
 func (n *Network) diceLocked(p pair) *rand.Rand {
 	if d, ok := n.dice[p]; ok {
 		return d
@@ -177,12 +179,13 @@ func (n *Network) diceLocked(p pair) *rand.Rand {
 func (n *Network) transitLocked(p pair) time.Duration {
 	f, dice := n.faultsLocked(p), n.diceLocked(p)
 	d := f.flight(dice)
-	for tries := 0; tries < 5 && chance(dice, f.Loss); tries++ {
+	for tries := 0; tries < 5 && chance(dice, f.Loss); tries++ { // bounded, because Loss may be 1
 		d += resend
 	}
 	return d
 }
 
+// flight draws a one-way delay, with its jitter.
 func (f Faults) flight(dice *rand.Rand) time.Duration {
 	d := f.Delay
 	if f.Jitter > 0 {
@@ -219,7 +222,7 @@ func pause(a, b <-chan struct{}, until time.Time) {
 
 // sooner returns the earlier of two times, of which zero means never.
 func sooner(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

@@ -88,7 +88,7 @@ func (c *packetConn) sendLocked(b []byte, to netip.AddrPort) {
 	for range copies {
 		d := f.flight(dice)
 		if chance(dice, f.Reorder) {
-			d += f.Delay + f.Jitter + time.Millisecond
+			d += f.Delay + f.Jitter + time.Millisecond // the millisecond reorders even on a network without delay
 		}
 		if far := n.hosts[to.Addr()]; far != nil && far.packets[to.Port()] != nil {
 			far.packets[to.Port()].arriveLocked(packet{
