@@ -75,7 +75,7 @@ func (f *frameReader) next() ([]byte, error) {
 	case n > MaxFrame:
 		return nil, errFrameSize(n)
 	}
-	if int(n) <= f.r.Buffered() {
+	if int(n) <= f.r.Buffered() { // the read cannot block, so it needs no deadline
 		return f.body(int(n))
 	}
 	if err := f.conn.SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil {
@@ -100,7 +100,8 @@ func (f *frameReader) body(n int) ([]byte, error) {
 	f.spare = nil
 	for len(b) < n {
 		if len(b) == cap(b) {
-			b = append(make([]byte, 0, min(max(2*cap(b), firstGrowth), n)), b...)
+			doubled := max(2*cap(b), firstGrowth)
+			b = append(make([]byte, 0, min(doubled, n)), b...)
 		}
 		have := len(b)
 		b = b[:min(cap(b), n)]
@@ -118,21 +119,22 @@ type frameWriter struct {
 	tlsStream *tlsStream    // conn, if it is encrypted
 	records   *bufio.Writer // buffers writes to the encrypted stream
 	timeout   time.Duration
-	heads     []byte
-	bufs      net.Buffers
+	heads     []byte      // reused for the lengths of a write's frames
+	bufs      net.Buffers // reused for the pieces of a write
 }
 
 func newFrameWriter(conn net.Conn, timeout time.Duration) *frameWriter {
 	w := &frameWriter{conn: conn, timeout: timeout}
 	if s, ok := conn.(*tlsStream); ok {
-		w.tlsStream, w.records = s, bufio.NewWriterSize(conn, recordSize)
+		w.tlsStream = s
+		w.records = bufio.NewWriterSize(conn, recordSize)
 		s.hold()
 	}
 	return w
 }
 
-// write sends all frames, and the lengths in last after them, within the
-// time-out.
+// write sends all frames within the timeout. If the stream ends after them, last is
+// leaveMarker or handover.
 func (w *frameWriter) write(frames []frame, last ...uint32) error {
 	need := frameHead * (len(frames) + len(last))
 	if cap(w.heads) < need {
@@ -158,7 +160,7 @@ func (w *frameWriter) write(frames []frame, last ...uint32) error {
 	if err := w.conn.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
 		return err
 	}
-	defer clear(w.bufs)
+	defer clear(w.bufs) // lets the frames be garbage collected
 	if w.tlsStream == nil {
 		_, err := bufs.WriteTo(w.conn)
 		return err

@@ -14,12 +14,12 @@ type inbound struct {
 	drop chan struct{} // closed when a newer one takes its place
 }
 
-// receive reads a link that a peer dialled, whose first byte is read and whose
-// handshake is over. It runs in a goroutine of the wire, which closes the stream
-// afterwards.
+// receive serves a link, a [Stream] or an identity check that a peer dialled; the preamble says which.
+// The first byte has been read, and any TLS handshake is over. It runs in a goroutine of the wire, which
+// closes conn afterwards.
 func (c *Cluster) receive(conn net.Conn) {
 	host := hostOf(conn)
-	conn.SetDeadline(time.Now().Add(firstTimeout))
+	conn.SetDeadline(time.Now().Add(identifyTimeout))
 	p, err := readPreamble(conn)
 	if err != nil {
 		if r, ok := errors.AsType[refused](err); ok {
@@ -59,7 +59,7 @@ func (c *Cluster) receive(conn net.Conn) {
 		return
 	}
 	defer c.dismiss(p.from, peer, in)
-	if !c.turn(peer, in) {
+	if !c.awaitTurn(peer, in) {
 		return
 	}
 	defer func() { <-peer.turn }()
@@ -97,9 +97,9 @@ func (c *Cluster) enterAsNonMember(from uint64, stream net.Conn) (leave func(), 
 	}, true
 }
 
-// turn waits until the peer's previous stream has delivered its last frame, which
+// awaitTurn waits until the peer's previous stream has delivered its last frame, which
 // keeps frames in order. It gives up if a newer stream arrives or the dial times out.
-func (c *Cluster) turn(p *peer, in *inbound) bool {
+func (c *Cluster) awaitTurn(p *peer, in *inbound) bool {
 	select {
 	case p.turn <- struct{}{}:
 		return true
@@ -145,7 +145,8 @@ func (c *Cluster) readFrames(p preamble, peer *peer, conn net.Conn) {
 // false if the node is closing or the stream's key has been removed.
 func (c *Cluster) admit(from uint64, in *inbound) (*peer, bool) {
 	c.mu.Lock()
-	if r := c.ring.Load(); c.closing || r != nil && usesRevokedKey(in.conn, r) {
+	keys := c.ring.Load()
+	if c.closing || (keys != nil && usesRevokedKey(in.conn, keys)) {
 		c.mu.Unlock()
 		return nil, false
 	}
@@ -161,6 +162,7 @@ func (c *Cluster) admit(from uint64, in *inbound) (*peer, bool) {
 	return p, true
 }
 
+// dismiss undoes admit, once the stream has ended.
 func (c *Cluster) dismiss(from uint64, p *peer, in *inbound) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -35,6 +35,7 @@ func (f *peerLog) log(peer, cause string, args ...any) {
 	f.logger.Log(context.Background(), level, cause, append([]any{"peer", peer}, args...)...)
 }
 
+// first records a cause for a peer, and reports whether it is new and there was room for it.
 func (f *peerLog) first(peer, cause string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 // header announces, up to 100 MB per stream, so the header is checked first, and all such streams
 // share one memory budget.
 const (
-	pushPullMsg   = 6
+	// memberlist's message types.
+	pushPullMsg   = 6 // an exchange of whole member lists
 	compoundMsg   = 7
 	userMsg       = 8
 	compressedMsg = 9
@@ -25,8 +26,8 @@ const (
 
 var errOversized = errors.New("cluster: membership message is oversized or of an unsupported type")
 
-// budgeted is the share of the memory budget that one stream uses.
-type budgeted struct {
+// streamBudget is the share of the memory budget that one stream uses.
+type streamBudget struct {
 	shared *atomic.Int64
 	used   atomic.Int64
 }
@@ -34,7 +35,7 @@ type budgeted struct {
 func beyondFree(n int64) int64 { return max(n-freeBytes, 0) }
 
 // charge adds n bytes, and returns an error if the budget is exhausted.
-func (b *budgeted) charge(n int64) error {
+func (b *streamBudget) charge(n int64) error {
 	used := b.used.Add(n)
 	if more := beyondFree(used) - beyondFree(used-n); more > 0 && b.shared.Add(more) > sharedBytes {
 		return errOversized
@@ -42,19 +43,23 @@ func (b *budgeted) charge(n int64) error {
 	return nil
 }
 
-func (b *budgeted) release() { b.shared.Add(-beyondFree(b.used.Swap(0))) }
+func (b *streamBudget) release() { b.shared.Add(-beyondFree(b.used.Swap(0))) }
 
 // checkPlaintextHead checks the start of a plaintext message of the given kind. more returns
 // the next bytes of the stream, or zeros after an error.
-func (b *budgeted) checkPlaintextHead(kind byte, more func(int) []byte) error {
+func (b *streamBudget) checkPlaintextHead(kind byte, more func(int) []byte) error {
 	switch kind {
-	case pushPullMsg:
+	case pushPullMsg: // checked below
 	case userMsg, compressedMsg: // Stint sends neither
 		return errOversized
 	default: // announces no size
 		return nil
 	}
-	const mapOfThree, shortString = 0x83, 0xa0 // MessagePack
+	// The header is a MessagePack map with the fields Nodes, UserStateLen and Join.
+	const (
+		mapOfThree  = 0x83
+		shortString = 0xa0 // plus the length, which is below 32
+	)
 	if more(1)[0] != mapOfThree {
 		return errOversized
 	}
@@ -67,7 +72,7 @@ func (b *budgeted) checkPlaintextHead(kind byte, more func(int) []byte) error {
 		switch n := readSmallValue(more); {
 		case n < 0:
 			return errOversized
-		case name == "Join", name == "UserStateLen" && n <= maxUserState:
+		case name == "Join", name == "UserStateLen" && n <= maxUserState: // valid, and too small to charge
 		case name == "Nodes" && n <= maxPushedNodes:
 			if err := b.charge(int64(n) * pushedNodeSize); err != nil {
 				return err
@@ -84,7 +89,7 @@ func (b *budgeted) checkPlaintextHead(kind byte, more func(int) []byte) error {
 func isCompressedPacket(b []byte) bool {
 	b = withoutLabel(b)
 	if len(b) >= 1+4 && b[0] == checksumMsg {
-		b = b[1+4:]
+		b = b[1+4:] // the type and a CRC-32
 	}
 	if len(b) < 2 || b[0] != compoundMsg {
 		return len(b) > 0 && b[0] == compressedMsg
@@ -103,14 +108,14 @@ func isCompressedPacket(b []byte) bool {
 // -1 for anything else.
 func readSmallValue(more func(int) []byte) int {
 	switch tag := more(1)[0]; tag {
-	case 0xc2, 0xc3:
+	case 0xc2, 0xc3: // false, true
 		return 0
-	case 0xcc:
+	case 0xcc: // uint8
 		return int(more(1)[0])
-	case 0xcd, 0xd1:
+	case 0xcd, 0xd1: // uint16, int16
 		return int(binary.BigEndian.Uint16(more(2)))
 	default:
-		if tag < 0x80 {
+		if tag < 0x80 { // the tag is the value
 			return int(tag)
 		}
 		return -1

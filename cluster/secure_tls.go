@@ -48,7 +48,7 @@ type encrypter struct {
 // tlsStream is an encrypted stream and the keys that authenticated it.
 type tlsStream struct {
 	*tls.Conn
-	shown, pin ed25519.PublicKey // our key and the peer's; nil with Config.TLS
+	ownKey, peerKey ed25519.PublicKey // our key and the peer's; nil with Config.TLS
 }
 
 // Close closes the underlying stream without a TLS close_notify, so that it never
@@ -58,11 +58,14 @@ func (s *tlsStream) Close() error { return s.NetConn().Close() }
 // handshake performs the TLS handshake, as the client if dialled is true. The caller sets
 // the deadline, and closes conn on error.
 func (s *encrypter) handshake(conn net.Conn, dialled bool) (*tlsStream, error) {
-	cfg, under := s.own, &network{Conn: conn, left: maxOwnHello}
+	cfg := s.own
+	under := &rawConn{Conn: conn, left: maxOwnHello}
 	out := &tlsStream{}
 	if cfg == nil {
 		r := s.ring.Load()
-		cfg, under.left, out.shown = r.config(), maxHello, r.first()
+		cfg = r.config()
+		under.left = maxHello
+		out.ownKey = r.first()
 	}
 	cfg = harden(cfg, s.proto)
 	if dialled {
@@ -79,9 +82,9 @@ func (s *encrypter) handshake(conn net.Conn, dialled bool) (*tlsStream, error) {
 		return nil, errNoTLS
 	}
 	if s.own == nil {
-		out.pin = pinOf(state)
+		out.peerKey = pinOf(state)
 	}
-	under.left = math.MaxInt64
+	under.left = math.MaxInt64 // the peer is authenticated
 	return out, nil
 }
 
@@ -153,7 +156,7 @@ func explainHandshake(err error) error {
 	var op *net.OpError
 	switch {
 	case encryptionError(err) != nil, isTimeout(err), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
-		errors.As(err, &op) && op.Op != "local error":
+		errors.As(err, &op) && op.Op != "local error": // a "local error" is an alert that this node has sent
 		return err
 	}
 	return fmt.Errorf("%w: %w", errNoTLS, err)
@@ -172,18 +175,18 @@ func encryptionError(err error) error {
 // usesRevokedKey reports whether the peer presented a key that is not in r.
 func usesRevokedKey(conn net.Conn, r *ring) bool {
 	s, ok := conn.(*tlsStream)
-	return ok && s.pin != nil && !r.has(s.pin)
+	return ok && s.peerKey != nil && !r.has(s.peerKey)
 }
 
-// stale reports whether an outgoing stream uses an outdated key and must be reopened.
-func stale(conn net.Conn, r *ring) bool {
+// usesOutdatedKey reports whether an outgoing stream uses an outdated key and must be reopened.
+func usesOutdatedKey(conn net.Conn, r *ring) bool {
 	s, ok := conn.(*tlsStream)
-	return ok && s.shown != nil && (!s.shown.Equal(r.first()) || !r.has(s.pin))
+	return ok && s.ownKey != nil && (!s.ownKey.Equal(r.first()) || !r.has(s.peerKey))
 }
 
-// network is the connection beneath TLS. It bounds the bytes read during the
+// rawConn is the connection beneath TLS. It bounds the bytes read during the
 // handshake, and buffers records once frames are being written.
-type network struct {
+type rawConn struct {
 	net.Conn
 	left int64 // bytes that may still be read
 
@@ -191,7 +194,7 @@ type network struct {
 	held *bufio.Writer // nil while writes are unbuffered
 }
 
-func (n *network) Read(p []byte) (int, error) {
+func (n *rawConn) Read(p []byte) (int, error) {
 	if n.left <= 0 {
 		return 0, errNoTLS
 	}
@@ -200,7 +203,7 @@ func (n *network) Read(p []byte) (int, error) {
 	return got, err
 }
 
-func (n *network) Write(p []byte) (int, error) {
+func (n *rawConn) Write(p []byte) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.held == nil {
@@ -211,14 +214,14 @@ func (n *network) Write(p []byte) (int, error) {
 
 // hold starts buffering records until each flush.
 func (s *tlsStream) hold() {
-	n := s.NetConn().(*network)
+	n := s.NetConn().(*rawConn)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.held = bufio.NewWriterSize(n.Conn, heldBytes)
 }
 
 func (s *tlsStream) flush() error {
-	n := s.NetConn().(*network)
+	n := s.NetConn().(*rawConn)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.held.Flush()

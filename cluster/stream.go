@@ -61,7 +61,7 @@ func (c *Cluster) Dial(ctx context.Context, to uint64) (*Stream, error) {
 // serveStream hands an accepted stream, whose preamble is valid, to the application.
 func (c *Cluster) serveStream(from uint64, conn net.Conn) {
 	if c.cfg.Stream == nil {
-		conn.Write([]byte{byte(answerVersion)})
+		conn.Write([]byte{byte(answerVersion)}) // this node does not support streams
 		return
 	}
 	s := &Stream{Conn: conn, cluster: c}
@@ -72,6 +72,7 @@ func (c *Cluster) serveStream(from uint64, conn net.Conn) {
 	}
 }
 
+// track registers s, so that [Cluster.SetKeys] checks its key.
 func (c *Cluster) track(s *Stream) {
 	c.mu.Lock()
 	c.streams[s] = struct{}{}
@@ -83,10 +84,10 @@ func (c *Cluster) track(s *Stream) {
 // was removed.
 func (s *Stream) checkKey() {
 	switch r := s.cluster.ring.Load(); {
-	case r == nil:
+	case r == nil: // the cluster has no keys
 	case s.outdated == nil && usesRevokedKey(s.Conn, r):
 		s.Close()
-	case s.outdated != nil && stale(s.Conn, r):
+	case s.outdated != nil && usesOutdatedKey(s.Conn, r):
 		s.once.Do(func() { close(s.outdated) })
 	}
 }
