@@ -11,12 +11,14 @@ func (l *Limit) fallBack(req *op.Request, res *op.Result, cause error) error {
 	c := l.c
 	switch {
 	case req.Kind == op.Charge:
-		c.x.Record(req)
-	case cause == errUnknown && refunds(req) && req.Kind != op.Reset: // only concurrent resets refund once
+		c.exec.Record(req) // a charge counts under every policy, which only chooses the result below
+	case cause == errOutcomeUnknown && refunds(req) && req.Kind != op.Reset:
+		// The owner may have made the refund, so making it here could refund twice. A reset is safe to
+		// repeat, because concurrent resets refund only once.
 		return cause
 	case refunds(req):
 		c.expectRefund(req.Hash)
-		return c.x.Do(req, res)
+		return c.exec.Do(req, res)
 	}
 	err := l.fallback.Decide(int64(c.cfg.Timeout), req, res)
 	res.Receipt.Route = op.Owner
@@ -29,7 +31,7 @@ func (c *Coordinator) fallBackAll(batch []call, items []op.Item) bool {
 	for j := range batch {
 		some[j] = items[batch[j].index]
 	}
-	ok := fallback.TakeAll(c.x, int64(c.cfg.Timeout), some, func(j int) *fallback.Limit { return batch[j].limit.fallback })
+	ok := fallback.TakeAll(c.exec, int64(c.cfg.Timeout), some, func(j int) *fallback.Limit { return batch[j].limit.fallback })
 	for j := range batch {
 		some[j].Res.Receipt.Route = op.Owner
 		items[batch[j].index] = some[j]

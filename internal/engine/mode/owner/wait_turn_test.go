@@ -96,9 +96,9 @@ func TestAfterServing(t *testing.T) {
 func TestDeniedWaiterKeepsItsPlaceUntilOverdue(t *testing.T) {
 	c := standalone(nil)
 	c.links.Store(&peerLinks{roundTrips: map[uint64]int64{2: 40 * milli}})
-	handle, _ := c.x.Table.Define("api", table.Def{Shared: true, Kind: table.Bucket, Bucket: bucket.New(1, int64(time.Hour), 2)})
+	handle, _ := c.exec.Table.Define("api", table.Def{Shared: true, Kind: table.Bucket, Bucket: bucket.New(1, int64(time.Hour), 2)})
 	key := orderKey{handle.ID(), 3}
-	c.x.Table.Take(handle, key.hash, testNow, 2)
+	c.exec.Table.Take(handle, key.hash, testNow, 2)
 	c.orders.storeLocked(key, order{{node: 2, due: testNow, returnBy: testNow}}, testNow)
 
 	var res op.Result
@@ -139,7 +139,7 @@ func waitOnce(c *Coordinator, from uint64, limit *table.Limit) op.Result {
 
 func TestEmptyBucketLendsWithinTheLead(t *testing.T) {
 	c := standalone(nil)
-	limit, _ := c.x.Table.Define("api", table.Def{Shared: true, Kind: table.Bucket, Bucket: bucket.New(1, 8*milli, 1)})
+	limit, _ := c.exec.Table.Define("api", table.Def{Shared: true, Kind: table.Bucket, Bucket: bucket.New(1, 8*milli, 1)})
 	for _, want := range []int64{0, 8 * milli, 16 * milli} {
 		if res := waitOnce(c, 2, limit); !res.OK || res.Delay != want {
 			t.Errorf("got %+v, want to be served with a delay of %d", res, want)
@@ -157,8 +157,8 @@ func TestEmptyBucketLendsWithinTheLead(t *testing.T) {
 
 func TestBannedWaiterGetsTheWholeWaitAndNoPlace(t *testing.T) {
 	c := standalone(nil)
-	limit, _ := c.x.Table.Define("api", definitions["bucket"])
-	if err := c.x.Table.Ban(limit, waitKey, testNow, testNow+int64(time.Hour)); err != nil {
+	limit, _ := c.exec.Table.Define("api", definitions["bucket"])
+	if err := c.exec.Table.Ban(limit, waitKey, testNow, testNow+int64(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	res := waitOnce(c, 2, limit)
@@ -180,15 +180,15 @@ func (h *countingHost) UnlockEngine()     { h.unlocks++ }
 func TestNodeThatPostsClaimsLeavesNothingForTheOwner(t *testing.T) {
 	const self, peer, departed = 9, 1, 7
 	c, host := standalone(nil), new(countingHost)
-	c.x.Self, c.x.Host = self, host // the engine, which is node 1, posts the peer's claim
-	limit, _ := c.x.Table.Define("api", table.Def{Shared: true, Kind: table.Window, Window: window.NewFixed(1, waitPeriod)})
+	c.exec.Self, c.exec.Host = self, host // the engine, which is node 1, posts the peer's claim
+	limit, _ := c.exec.Table.Define("api", table.Def{Shared: true, Kind: table.Window, Window: window.NewFixed(1, waitPeriod)})
 	c.orders.storeLocked(orderKey{limit.ID(), waitKey}, order{{node: self, n: 1, due: testNow}}, testNow)
 	c.orders.claimants.Store(uint64(departed), nil)
 
 	if res := waitOnce(c, peer, limit); res.OK || host.locks != 0 {
 		t.Errorf("without a claim: got %+v after %d locks of the engine, want a denial and none", res, host.locks)
 	}
-	c.x.Engine.PostClaim(testNow, limit, waitKey, turns.Claim{Ticket: 1, N: 1}, waitPeriod)
+	c.exec.Engine.PostClaim(testNow, limit, waitKey, turns.Claim{Ticket: 1, N: 1}, waitPeriod)
 	if res := waitOnce(c, peer, limit); !res.OK || host.unlocks != host.locks {
 		t.Errorf("with a claim: got %+v after %d locks and %d unlocks", res, host.locks, host.unlocks)
 	}

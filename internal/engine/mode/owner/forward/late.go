@@ -47,6 +47,8 @@ func (p *peer) reportLate(s *pendingCall, response []byte, err error) {
 	if s.lateRequest == nil || err != nil {
 		return
 	}
-	request, kept, age := s.lateRequest, slices.Clone(response), time.Duration(p.f.now()-s.started)
+	request := s.lateRequest
+	kept := slices.Clone(response)
+	age := time.Duration(p.f.now() - s.started)
 	p.f.wg.Go(func() { p.f.cfg.Late(p.f.ctx, p.id, request, kept, age) })
 }

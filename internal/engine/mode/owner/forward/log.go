@@ -31,7 +31,7 @@ func (l *outageLog) failed(err error, wasOpen, open bool) {
 	cfg := &l.f.cfg
 	l.leaving = l.leaving || err == errPeerClosing
 	switch {
-	case l.leaving, l.unreachable, !open:
+	case l.leaving, l.unreachable, !open: // expected, already logged, or not yet an outage
 	case wasOpen:
 		l.unreachable = true
 		cfg.Logger.Warn("owner unreachable: circuit breaker open, applying on_failure policies", "peer", cfg.Name(l.peer), "err", err)

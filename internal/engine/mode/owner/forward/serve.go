@@ -13,7 +13,7 @@ import (
 func (f *Forwarder) Serve(from uint64, conn net.Conn) {
 	f.accepted.Store(true)
 	f.mu.Lock()
-	if f.ctx.Err() == nil {
+	if f.ctx.Err() == nil { // otherwise Close may already be waiting, and answer executes nothing
 		f.wg.Add(1)
 		defer f.wg.Done()
 	}
@@ -26,10 +26,12 @@ func (f *Forwarder) Serve(from uint64, conn net.Conn) {
 		close(interrupted)
 	})
 	defer stop()
-	if !f.answer(from, conn) || f.ctx.Err() == nil {
+	allAnswered := f.answer(from, conn)
+	if !allAnswered || f.ctx.Err() == nil {
 		return
 	}
-	<-interrupted
+	// This node is closing, and can promise that it has executed no unanswered request.
+	<-interrupted // or its read deadline could replace the one below
 	if _, err := conn.Write(appendFrame(nil, kindClosing, nil)); err == nil {
 		// Closing a socket with unread input could discard that frame.
 		conn.SetReadDeadline(time.Now().Add(f.linger()))
@@ -48,7 +50,7 @@ func (f *Forwarder) linger() time.Duration { return min(f.cfg.Timeout, 250*time.
 func (f *Forwarder) answer(from uint64, conn io.ReadWriter) bool {
 	r := bufio.NewReaderSize(conn, bufferSize)
 	var out, response []byte
-	for len(out) > 0 || f.ctx.Err() == nil {
+	for len(out) > 0 || f.ctx.Err() == nil { // after Close, go on until the replies in out are written
 		kind, request, err := readFrame(r)
 		if err != nil {
 			if err == errMalformed {
@@ -63,7 +65,7 @@ func (f *Forwarder) answer(from uint64, conn io.ReadWriter) bool {
 		case kind != kindRequest || err != nil:
 			f.malformed.Add(1)
 			out = appendFrame(out, kindRejected, nil)
-		case len(response) > MaxPayload:
+		case len(response) > MaxPayload: // it was executed, so kindRejected would be untrue
 			return false
 		default:
 			f.served.Add(1)

@@ -20,7 +20,7 @@ var errPeerClosing = errors.New("peer is shutting down")
 func (p *peer) run() {
 	defer p.stop()
 	log := outageLog{f: p.f, peer: p.id}
-	open := false // the breaker
+	open := false // whether the circuit breaker is open
 	for {
 		started := p.f.now()
 		ctx, cancel := context.WithTimeout(p.ctx, max(breaker.ProbeTimeout, p.timeout()))
