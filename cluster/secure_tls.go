@@ -48,7 +48,7 @@ type encrypter struct {
 // tlsStream is an encrypted stream and the keys that authenticated it.
 type tlsStream struct {
 	*tls.Conn
-	ownKey, peerKey ed25519.PublicKey // our key and the peer's; nil with Config.TLS
+	ownKey, peerKey ed25519.PublicKey // nil with Config.TLS
 }
 
 // Close closes the underlying stream without a TLS close_notify, so that it never
