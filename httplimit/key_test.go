@@ -3,11 +3,15 @@ package httplimit
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
+	"unicode"
+	"unicode/utf8"
 
 	"pgregory.net/rapid"
 )
@@ -107,6 +111,20 @@ func TestOddKeys(t *testing.T) {
 		}
 		if got := s.last.Binding().KeyText(); len(got) > 64 || len(key) <= 64 && got != key {
 			t.Errorf("key %.20q is %q in the log", key, got)
+		}
+		var log strings.Builder
+		slog.New(slog.NewTextHandler(&log, nil)).Info("request", "verdict", s.last)
+		line := strings.TrimSuffix(log.String(), "\n")
+		if strings.ContainsFunc(line, unicode.IsControl) || !utf8.ValidString(line) || len(line) > 300 {
+			t.Errorf("key %.20q: the log has %.400q, want one short line of printable text", key, line)
+		}
+		_, logged, found := strings.Cut(line, " verdict.key=")
+		logged, _, _ = strings.Cut(logged, " verdict.n=")
+		if unquoted, err := strconv.Unquote(logged); err == nil {
+			logged = unquoted
+		}
+		if want := s.last.Binding().KeyText(); !found || logged != want {
+			t.Errorf("key %.20q: the log has %.400q, want the key %q", key, line, want)
 		}
 	}
 }
