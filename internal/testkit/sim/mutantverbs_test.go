@@ -9,16 +9,19 @@ import (
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
+// This file has the mutants for windows, holds and bans. A [Mutant] is a deliberate bug, which the simulator's checks
+// must detect.
+
 // summing merges a key's unsent usage in two windows into one delta.
 type summing struct{ replica.Table }
 
 func (s summing) Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (int64, bool) {
-	type held struct {
+	type delta struct {
 		l    *table.Limit
 		hash uint64
 		r    table.Row
 	}
-	var rows []held
+	var rows []delta
 	since, any := s.Table.Drain(urgentOnly, func(l *table.Limit, hash uint64, r table.Row) {
 		for i := range rows {
 			if x := &rows[i]; r.Per > 0 && x.l == l && x.hash == hash && x.r.Per == r.Per {
@@ -26,7 +29,7 @@ func (s summing) Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r
 				return
 			}
 		}
-		rows = append(rows, held{l, hash, r})
+		rows = append(rows, delta{l, hash, r})
 	})
 	for _, x := range rows {
 		emit(x.l, x.hash, x.r)
@@ -34,11 +37,13 @@ func (s summing) Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r
 	return since, any
 }
 
+// oneWindow reports the usage of two windows as that of one.
 func oneWindow() Mutant {
 	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return summing{t} }}
 }
 
-// holdAlsoAsDelta replicates a hold's events twice: in its record, and as a delta.
+// holdAlsoAsDelta replicates a hold's events twice: in its record, and as a delta. Mutant.Told makes the
+// simulator replace the events of each allowed hold with an ordinary take, which the table reports to the peers.
 func holdAlsoAsDelta() Mutant { return Mutant{Told: true} }
 
 // lasting ignores the refunds of expired holds.
@@ -48,21 +53,27 @@ type lasting struct {
 }
 
 func (t lasting) Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64) {
-	if !t.n.stepping {
+	if !t.n.stepping { // holds expire during the node's own step; other charges come from frames
 		t.Table.Charge(l, hash, now, r, debt)
 	}
 }
 
+// noExpiry keeps the events of an expired hold consumed.
 func noExpiry() Mutant {
 	return Mutant{Table: func(n *Node, t replica.Table) replica.Table { return lasting{t, n} }}
 }
 
 // lastArrivalWins makes the last version of a ban to arrive win, by raising its version above all earlier ones.
 func lastArrivalWins() Mutant {
+	const (
+		// In msgpack, a ban's version follows the array header (1 byte), kind (1), limit (9), hash (9), maker (1) and number (1).
+		versionOffset = 22
+		uint64Marker  = 0xcf // precedes eight big-endian bytes
+	)
 	var version uint64
 	return Mutant{Deliver: func(_ *World, _, _ *Node, data []byte) []byte {
 		for i := range data {
-			if at := i + 22; at+8 < len(data) && isBan(data[i:]) && data[at] == 0xcf {
+			if at := i + versionOffset; at+8 < len(data) && isBan(data[i:]) && data[at] == uint64Marker {
 				data = slices.Clone(data)
 				version = max(version, binary.BigEndian.Uint64(data[at+1:])) + 1
 				binary.BigEndian.PutUint64(data[at+1:], version)
@@ -73,7 +84,7 @@ func lastArrivalWins() Mutant {
 }
 
 // isBan reports whether the array of a ban's record begins here:
-// limit and hash take nine bytes each, maker and number are 0.
+// limit and hash take nine bytes each, maker and number are 0. In msgpack, 0x90 to 0x9f begin a short array.
 func isBan(data []byte) bool {
 	const u64 = 0xcf
 	return data[0]&0xf0 == 0x90 && data[1] == byte(gossip.RecordBan) && data[2] == u64 && data[11] == u64 && data[20] == 0 && data[21] == 0
