@@ -14,14 +14,15 @@ import (
 // Its Checker supports only Begin and BeginHTTP.
 func CheckerOf(middleware func(http.Handler) http.Handler) *Checker {
 	h := middleware(pause{})
+	// If anything lies between Stint's handler and pause, this is a chain, and all of it must run.
 	if own, ok := h.(*handler); ok && own.next == (pause{}) {
 		return own.checker()
 	}
 	return (&limiter{foreign: h}).checker()
 }
 
-// A suspension is one run of foreign middleware, paused where it calls its handler. It is not an
-// iter.Pull coroutine, because resuming one is a fatal error if a handler has locked its thread.
+// A suspension is one run of foreign middleware, which is any but Stint's own, paused where it calls its handler.
+// It is not an iter.Pull coroutine, because resuming one is a fatal error if a handler has locked its thread.
 type suspension struct {
 	w     http.ResponseWriter // as passed to the handler
 	r     *http.Request       // nil if the middleware has responded itself
@@ -33,10 +34,13 @@ type suspension struct {
 
 type suspensionKey struct{}
 
-// suspend runs h until it calls pause or returns. It leaves a blocked, or with the request that h has passed on.
+// suspend runs h until it calls pause or returns. If h has responded itself, a.blocked is set.
+// Otherwise a.request is the request that h has passed on.
 func (a *Admission) suspend(h http.Handler) {
 	s := &suspension{stopped: make(chan any, 2), resumed: make(chan bool, 1)}
-	a.foreign, a.scope.key, a.scope.value = s, suspensionKey{}, s
+	a.foreign = s
+	a.scope.key = suspensionKey{} // pause finds s in the request's context
+	a.scope.value = s
 	w, r := a.src.Writer(), a.httpRequest()
 	go func() {
 		defer func() { s.stopped <- recover() }()
@@ -47,11 +51,12 @@ func (a *Admission) suspend(h http.Handler) {
 	}
 	a.blocked = s.r == nil
 	if !a.blocked {
-		a.request, s.inner = s.r, admissionsBetween(s.r.Context(), r.Context())
+		a.request = s.r
+		s.inner = admissionsBetween(s.r.Context(), r.Context())
 	}
 }
 
-// admissions returns those that follow the status and the end of the request. s may be nil.
+// admissions returns the admissions within the middleware that must learn the request's status and its end. s may be nil.
 func (s *suspension) admissions() []*Admission {
 	if s == nil {
 		return nil
@@ -70,7 +75,7 @@ func (s *suspension) resume(a *Admission) {
 	_, finished := a.knownStatus()
 	s.resumed <- finished
 	switch panicked := <-s.stopped; {
-	case panicked == nil:
+	case panicked == nil: // the middleware has ended normally
 	case a.detached.Load(): // nothing would recover on this goroutine
 		a.m.problemLog().Error("wrapped middleware panicked", "panic", panicked)
 	default:
@@ -86,6 +91,7 @@ func (pause) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.w, s.r = w, r
 	s.stopped <- nil
 	if finished := <-s.resumed; !finished {
+		// The handler has no status, as after a panic. A return would look to the middleware like a 200.
 		runtime.Goexit()
 	}
 }

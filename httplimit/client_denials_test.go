@@ -127,7 +127,7 @@ func TestSpellingsOfTime(t *testing.T) {
 		"2026/12/01 13:00:05":        0, // may be local time
 		"1796126405250000":           5250 * time.Millisecond,
 		"1796126405250000000":        5250 * time.Millisecond,
-		"9223372036854775807":        longest,
+		"9223372036854775807":        longestWait,
 	} {
 		for _, header := range []string{"Retry-After: ", exhaustedUntil} {
 			if wait, _ := RateLimited(scripted("GET", "429 "+header+value+skewedDate, "")); wait != want {

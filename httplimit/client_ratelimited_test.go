@@ -182,7 +182,7 @@ func FuzzRateLimited(f *testing.F) {
 		resp := &http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{
 			"X-Ratelimit-Remaining": {"0"}, "X-Ratelimit-Reset": {reset}, "Date": {date},
 		}}
-		if wait, limited := RateLimited(resp); !limited || wait < 0 || wait > longest {
+		if wait, limited := RateLimited(resp); !limited || wait < 0 || wait > longestWait {
 			t.Errorf("got %v, %v", wait, limited)
 		}
 		if next, ok := (&Transport{RateLimited: RateLimited}).wait(resp, int(retries)+1); ok && (next <= 0 || next > time.Minute) {

@@ -105,7 +105,7 @@ func TestLimitWithABanKeepsItsTurn(t *testing.T) {
 	for want, state := range []string{"exhausted", "banned"} {
 		node.Allow("ann", account)
 		got, _ := m.likelyDenial(rulings)
-		if m.keepTheirTurn(rulings, got) > 0 {
+		if m.mustPrecede(rulings, got) > 0 {
 			got = 0
 		}
 		if got != want {

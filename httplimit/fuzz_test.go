@@ -16,7 +16,7 @@ func FuzzRetryAfter(f *testing.F) {
 	f.Fuzz(func(t *testing.T, retry, date, limit string) {
 		resp := &http.Response{Header: http.Header{"Retry-After": {retry}, "Date": {date}, "Ratelimit": {limit}}}
 		wait, said := RetryAfter(resp)
-		if wait < 0 || wait > longest || !said && wait != 0 {
+		if wait < 0 || wait > longestWait || !said && wait != 0 {
 			t.Errorf("got %v, %v", wait, said)
 		}
 		tr := &Transport{}

@@ -156,7 +156,7 @@ func TestNothingLeft(t *testing.T) {
 		{"60/min algorithm=fixed-window", 17 * time.Second, 17 * time.Second},
 	} {
 		r := ruled(limit(t, "x", tt.text), true, 0, 0, tt.reset)
-		if got, known := r.more(); got != tt.want || !known {
+		if got, known := r.resetDelay(); got != tt.want || !known {
 			t.Errorf("%s: more after %v, want %v", tt.text, got, tt.want)
 		}
 	}

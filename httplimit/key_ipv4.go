@@ -7,7 +7,9 @@ import "net/netip"
 // an address.
 func cutIPv4(text string) (addr netip.Addr, host string) {
 	var octets [4]byte
-	field, digits, value, end := 0, 0, 0, 0
+	field := 0            // the index of the octet that is being read
+	var digits, value int // of that octet so far
+	end := 0              // of the address in text
 	for ; end < len(text) && text[end] != ':'; end++ {
 		switch c := text[end]; {
 		case isDigit(c):
@@ -19,7 +21,9 @@ func cutIPv4(text string) (addr netip.Addr, host string) {
 			}
 		case c == '.' && digits > 0 && field < 3:
 			octets[field] = byte(value)
-			field, digits, value = field+1, 0, 0
+			field++
+			digits = 0
+			value = 0
 		default:
 			return netip.Addr{}, ""
 		}

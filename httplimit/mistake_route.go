@@ -7,13 +7,17 @@ import (
 	"github.com/stint-go/stint/internal/route"
 )
 
+// Inside http.StripPrefix("/api", …), the route "/api/login" never matches, because the middleware sees "/login".
+// This file matches a request against a rule's routes, and warns of that mistake.
+
 // watchRoutes prepares the check for routes that contain a removed prefix. The node remembers which
 // routes have matched, because the same rule may also be mounted where it sees the whole path.
 func (m *limiter) watchRoutes(r *rule) {
 	patterns := map[string]route.Presence{}
 	for _, pattern := range r.routes.Patterns() {
 		matched := m.mistakes.Presence(mistake.ID{Kind: "route " + pattern, Limit: r.check.limit})
-		r.matched, patterns[pattern] = append(r.matched, matched), matched
+		r.matched = append(r.matched, matched)
+		patterns[pattern] = matched
 	}
 	r.prefixes = r.routes.PrefixCheck(patterns)
 }

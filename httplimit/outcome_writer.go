@@ -60,7 +60,9 @@ func implicitStatus(w http.ResponseWriter) int {
 
 // ReadFrom lets the server use sendfile.
 func (w statusWriter) ReadFrom(r io.Reader) (int64, error) {
-	const start = 512 // goes through Write, because the rest may take long
+	// The first bytes go through Write, which reports the status, because the rest may take long.
+	// The struct hides this method from io.Copy, which would call it again.
+	const start = 512
 	first, err := io.Copy(struct{ io.Writer }{w}, io.LimitReader(r, start))
 	if err != nil || first < start {
 		return first, err
