@@ -20,7 +20,8 @@ type Facts struct {
 	Unseen     time.Duration // see [Line.Unseen]
 	Handover   time.Duration // the time that passing the turn to another node takes
 
-	// Disputed reports that a node ahead has another definition of the limit, as beside a canary.
+	// Disputed reports that a node ahead has another definition of the limit, as when a new rate is first
+	// deployed to one node, the canary.
 	Disputed bool
 	// ScarcerKey reports that another key of the waiter, in shared mode, has events for fewer calls than this one.
 	ScarcerKey bool
@@ -65,15 +66,19 @@ func Decide(f *Facts) Decision {
 	//
 	// When a window with many events opens, all nodes in its line would proceed at once, and overshoot a daily
 	// quota that has only a few left. So those count as scarce too. See TestWaitAllAcrossMidnight.
-	mayRace := f.Lag > 0 && (!d.Plentiful || f.Joined && f.ScarcerKey)
+	scarce := !d.Plentiful || (f.Joined && f.ScarcerKey)
+	mayRace := f.Lag > 0 && scarce
 
 	switch {
 	case f.mustYield():
-		d.Outcome, d.Pause = Yield, max(d.Pause, f.Poll, f.claimDelay())
+		d.Outcome = Yield
+		d.Pause = max(d.Pause, f.Poll, f.claimDelay())
 	case d.Pause > 0:
-		d.Outcome, d.Pause = Refill, max(d.Pause, f.claimDelay())
+		d.Outcome = Refill
+		d.Pause = max(d.Pause, f.claimDelay())
 	case mayRace && f.claimDelay() > 0:
-		d.Outcome, d.Pause = Announce, f.claimDelay()
+		d.Outcome = Announce
+		d.Pause = f.claimDelay()
 	case f.TimeLeft < d.Wait:
 		d.Outcome = TooLate
 	default:

@@ -20,7 +20,7 @@ type Rate struct {
 // Refill returns the time that n events take, capped below [Never].
 func (r Rate) Refill(n int64) time.Duration {
 	hi, lo := bits.Mul64(uint64(n), uint64(r.Per))
-	if hi >= uint64(r.Events) {
+	if hi >= uint64(r.Events) { // Events is 0 or the quotient overflows, and Div64 would panic
 		return Never - 1
 	}
 	d, _ := bits.Div64(hi, lo, uint64(r.Events))
@@ -42,7 +42,7 @@ func (r Rate) IsQuota() bool { return r.Recovery() > time.Minute }
 // that it keeps at a slow key wastes little while a fast key blocks.
 func SlowestFirst(a, b Rate) int {
 	return cmp.Or(
-		cmp.Compare(max(b.Recovery(), time.Minute), max(a.Recovery(), time.Minute)),
+		cmp.Compare(max(b.Recovery(), time.Minute), max(a.Recovery(), time.Minute)), // rates that are no quotas tie here
 		cmp.Compare(b.Refill(1), a.Refill(1)),
 	)
 }
@@ -61,13 +61,17 @@ func (r Rate) Estimate(p Peek, n, ahead, moved int64) time.Duration {
 	}
 	total := saturate.Add(ahead, n)
 	switch {
-	case r.Leaky: // include the Delay
+	case r.Leaky: // the events can be used only once the bucket has emptied, and those ahead have passed
 		return max(p.RetryAfter-r.Refill(moved), add(p.ResetAfter, r.Refill(ahead-moved)))
 	case r.Bucket:
-		return max(add(p.RetryAfter, r.Refill(max(total-r.Capacity, 0)))-r.Refill(moved), 0)
+		beyondPeek := max(total-r.Capacity, 0)
+		wait := add(p.RetryAfter, r.Refill(beyondPeek))
+		return max(wait-r.Refill(moved), 0)
 	}
-	wholeWindows := multiply(r.Per, max((total-moved-1)/r.Capacity-1, 0)) // the first may be about to end
-	if moved > 0 {
+	// At 10 per window, the 25th event must wait for two windows to end. The first may be about to.
+	windowEnds := (total - moved - 1) / r.Capacity
+	wholeWindows := multiply(r.Per, max(windowEnds-1, 0))
+	if moved > 0 { // RetryAfter may be due only to events that count twice
 		return wholeWindows
 	}
 	return add(p.RetryAfter, wholeWindows)

@@ -10,8 +10,8 @@ import (
 const (
 	// Never is the wait for events that a limit can never allow.
 	Never = time.Duration(bucket.Never)
-	// Lead is how early a waiter borrows its events from a bucket. A timer that fires late then wastes
-	// no refill, however small the burst is.
+	// Lead is how early a waiter borrows its events from a bucket: it takes them before they have refilled, and
+	// uses them once they have. A timer that fires late then wastes no refill, however small the burst is.
 	Lead = 20 * time.Millisecond
 	// Recheck is how often the first waiter of a queue renews its node's claim, and looks for a refund,
 	// a changed limit or a lifted ban.
@@ -67,7 +67,7 @@ func (n Need) Delay(p Peek) (wait, pause time.Duration) {
 	if n.Leaky() {
 		wait = max(wait, p.ResetAfter)
 	}
-	if n.Lead() != Never {
+	if n.Lead() != Never { // a waiter that books ahead pauses only until the leaky bucket has a place, not until it is empty
 		pause = wait
 	}
 	switch {
@@ -76,5 +76,5 @@ func (n Need) Delay(p Peek) (wait, pause time.Duration) {
 	case pause <= Lead:
 		return wait, 0
 	}
-	return wait, pause - Lead/2
+	return wait, pause - Lead/2 // wake in the middle of the time in which the events can be borrowed
 }

@@ -131,5 +131,5 @@ func (p *Part) Patience(r Rate) time.Duration {
 	case p.plentiful:
 		patience = min(patience, Recheck)
 	}
-	return multiply(max(patience, Lead), 1<<min(p.misses, 62))
+	return multiply(max(patience, Lead), 1<<min(p.misses, 62)) // each miss doubles it; 1<<63 would overflow
 }
