@@ -67,6 +67,7 @@ func TestResume(t *testing.T) {
 		aside, converted, malformed bool
 	}{
 		{name: "aside", text: doubles(nil, 0, needsAside), aside: true},
+		{name: "dates", text: doubles(nil, 0, needsDates), aside: true},
 		{name: "recent window", text: doubles(nil, 0, needsChoice, uint64(usMinute-1)), choice: keepRecord},
 		{name: "old window", text: doubles(nil, 0, needsChoice, uint64(usMinute)), choice: replaceRecord},
 		{name: "two needs", text: append(doubles(nil, 0, needsAside), whole...), aside: true, converted: true, choice: replaceRecord},
@@ -76,7 +77,7 @@ func TestResume(t *testing.T) {
 		{name: "own override", text: stale(fixedHour, 2*usSecond), byOverride: true, converted: true, choice: replaceRecord},
 		{name: "peek after start", text: whole, byOverride: true, verb: verbPeek, converted: true, choice: keepRecord},
 		{name: "no such request", text: doubles(nil, 1, needsAside), malformed: true},
-		{name: "no such need", text: doubles(nil, 0, 3), malformed: true},
+		{name: "no such need", text: doubles(nil, 0, needsDates+1), malformed: true},
 		{name: "no need", text: doubles(nil, 0), malformed: true},
 		{name: "short body", text: whole[:len(whole)-1], malformed: true},
 	} {

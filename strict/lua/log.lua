@@ -125,6 +125,28 @@ function log.charge(q, s, nx, ny, at)
   end
 end
 
+-- restore replaces the log with n events of q.dates, after the first skip. It builds the text once, because
+-- a put for each record would keep Redis busy for too long when many keys are restored together.
+function log.restore(q, s, skip, n)
+  local dates, per, parts, size, left = q.dates, q.per, {}, 0, n
+  for p = 1, #dates - 8, 16 do
+    local age, events = unpack('<dd', dates, p)
+    if skip > 0 then
+      events, skip = events - skip, skip - events
+    end
+    if events > left then
+      events = left
+    end
+    if events > 0 and age < per then
+      local y = events % WORD
+      size, left = size + 1, left - events
+      parts[size] = pack('<dI4I4', now - age, y, (events - y) / WORD)
+    end
+  end
+  s.cx, s.cy = amountOf(log, q, n - left)
+  s.text = table.concat(parts)
+end
+
 -- give removes events: first at or before the mark, then after it, nearest first. As in memory, a
 -- long log prefers events that are NEAR the mark to much older ones.
 function log.give(q, s, nx, ny, mark)

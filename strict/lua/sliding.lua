@@ -104,6 +104,22 @@ function sliding.charge(q, s, nx, ny, at)
   end
 end
 
+-- restore replaces the counts with n events of q.dates, after the first skip. Both numbers are weighted, as
+-- the previous window's events are.
+function sliding.restore(q, s, skip, n)
+  s.cx, s.cy, s.bx, s.by = 0, 0, 0, 0
+  for p = 1, #q.dates - 8, 24 do
+    local age, events, weighted = unpack('<ddd', q.dates, p)
+    local kept = math.min(weighted - skip, n)
+    if kept > 0 then
+      local x, y = amountOf(sliding, q, kept == weighted and events or math.ceil(events / weighted * kept))
+      sliding.charge(q, s, x, y, now - age)
+      n = n - kept
+    end
+    skip = math.max(skip - weighted, 0)
+  end
+end
+
 function sliding.give(q, s, nx, ny, mark, reset)
   local gx, gy = 0, 0
   if reset then
