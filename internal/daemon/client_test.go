@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/client"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // asking is a client of a real daemon, over a real connection.
@@ -177,5 +178,45 @@ func TestClientWaitsForSeveralLimits(t *testing.T) {
 	}
 	if a, b := d.node.Peek("u", web).Remaining, d.node.Peek("u", send).Remaining; a != 4 || b != 2 {
 		t.Errorf("%d and %d remain, want 4 and 2", a, b)
+	}
+}
+
+// An operation that fails for lack of the strict store does not make the client fail open for other limits.
+func TestFailedStoreSuspendsNoOtherLimit(t *testing.T) {
+	node, err := stint.Open(stint.Config{Strict: nodetest.FailingStore(errAway), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { node.Close(context.Background()) })
+	strict, shared := stint.PerDay(10).WithName("bill").WithMode(stint.Strict), stint.PerDay(5).WithName("api")
+	if err := errors.Join(node.SetLimit(strict), node.SetLimit(shared)); err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(New(node, slog.New(slog.DiscardHandler)).Handler())
+	t.Cleanup(server.Close)
+
+	for name, operation := range map[string]func(*client.Client) error{
+		"usage":  func(c *client.Client) error { _, err := c.Usage(t.Context(), "u", strict); return err },
+		"return": func(c *client.Client) error { _, err := c.Return(t.Context(), "u", strict, 1); return err },
+		"reset":  func(c *client.Client) error { _, err := c.Reset(t.Context(), "u", strict); return err },
+	} {
+		c, err := client.New(client.Config{URL: server.URL, Timeout: time.Minute, Failure: client.FailOpen})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+
+		allowed := 0
+		for range 20 {
+			if err := operation(c); !errors.Is(err, client.ErrUnavailable) {
+				t.Fatalf("%s: got %v, want ErrUnavailable", name, err)
+			}
+			if d, _ := c.Take(t.Context(), name, shared, 1); d.OK {
+				allowed++
+			}
+		}
+		if allowed != 5 {
+			t.Errorf("beside %s: got %d allowed takes, want 5", name, allowed)
+		}
 	}
 }
