@@ -20,7 +20,7 @@ func (l *Live) problems() (problems []stint.Problem) {
 		})
 	}
 	for _, cause := range l.Set().hiddenBans {
-		problems = append(problems, stint.Problem{Kind: stint.ProblemMistake, Cause: cause, Remedy: "Move the ban to the lower limit in the rules file."})
+		problems = append(problems, stint.Problem{Kind: stint.ProblemMistake, Cause: cause, Remedy: "Move the ban to the lower limit in the rules file, if valid callers stay well below it."})
 	}
 	return problems
 }
