@@ -8,7 +8,7 @@ import (
 // maxMargin bounds the time that is set aside for the fallback and the response.
 const maxMargin = 10 * time.Millisecond
 
-// FairBudget is the shortest [Budget] whose timeout counts towards opening a circuit breaker. A
+// FairBudget is the shortest [Budget] whose timeout shows that another process is slow. A
 // healthy process may need longer than anything less.
 const FairBudget = 2 * time.Millisecond
 

@@ -160,7 +160,7 @@ type Stats struct {
 	Failures     int64 // calls that failed before their context ended
 	Malformed    int64 // frames dropped
 	Pending      int   // requests queued or unanswered
-	OpenCircuits int
+	OpenCircuits int   // peers that all calls skip, or those with short budgets
 
 	Latency    []latency.Bucket // of successful calls
 	LatencySum time.Duration
@@ -177,7 +177,7 @@ func (f *Forwarder) Stats() Stats {
 	for _, p := range f.peers {
 		p.mu.Lock()
 		s.Pending += len(p.pending)
-		if p.breaker.State().Open() {
+		if p.breaker.State().Open() || p.slow.Open(f.now()) {
 			s.OpenCircuits++
 		}
 		p.mu.Unlock()

@@ -3,19 +3,20 @@ package forward
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 )
 
 // slowWarningInterval spaces the warnings about a peer whose breaker keeps opening and closing.
 const slowWarningInterval = int64(time.Minute)
 
-// outageLog reports one peer's failures. Only the peer's goroutine uses it.
+// outageLog reports one peer's failures. Only the peer's goroutine calls connected and failed.
 type outageLog struct {
 	f           *Forwarder
 	peer        uint64
-	leaving     bool  // the peer has said that it is shutting down
-	unreachable bool  // that has been logged, and its end has not
-	quietUntil  int64 // no warning of a slow peer before then
+	leaving     bool         // the peer has said that it is shutting down
+	unreachable bool         // that has been logged, and its end has not
+	quietUntil  atomic.Int64 // no warning of a slow peer before then
 }
 
 func (l *outageLog) connected() {
@@ -35,8 +36,16 @@ func (l *outageLog) failed(err error, wasOpen, open bool) {
 	case wasOpen:
 		l.unreachable = true
 		cfg.Logger.Warn("owner unreachable: circuit breaker open, applying on_failure policies", "peer", cfg.Name(l.peer), "err", err)
-	case errors.Is(err, context.DeadlineExceeded) && l.f.now() >= l.quietUntil:
-		l.quietUntil = l.f.now() + slowWarningInterval
+	case errors.Is(err, context.DeadlineExceeded):
+		l.slow()
+	}
+}
+
+// slow warns that calls skip a peer that has not responded in time. It is safe for concurrent use.
+func (l *outageLog) slow() {
+	cfg := &l.f.cfg
+	now, quietUntil := l.f.now(), l.quietUntil.Load()
+	if now >= quietUntil && l.quietUntil.CompareAndSwap(quietUntil, now+slowWarningInterval) {
 		cfg.Logger.Warn("owner slow to respond: circuit breaker open, applying on_failure policies", "peer", cfg.Name(l.peer))
 	}
 }

@@ -19,7 +19,6 @@ var errPeerClosing = errors.New("peer is shutting down")
 // probe of an open breaker: only a running process completes the handshake.
 func (p *peer) run() {
 	defer p.stop()
-	log := outageLog{f: p.f, peer: p.id}
 	open := false // whether the circuit breaker is open
 	for {
 		started := p.f.now()
@@ -27,7 +26,7 @@ func (p *peer) run() {
 		stream, err := p.f.cfg.Dial(ctx, p.id)
 		cancel()
 		if err == nil {
-			log.connected()
+			p.log.connected()
 			open = false
 			err = p.use(stream)
 			started = p.f.now()
@@ -40,7 +39,7 @@ func (p *peer) run() {
 		}
 		wasOpen := open
 		open = p.failQueued(started, err)
-		log.failed(err, wasOpen, open)
+		p.log.failed(err, wasOpen, open)
 		if !p.awaitDial(open) {
 			return
 		}
