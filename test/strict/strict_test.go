@@ -162,8 +162,7 @@ func TestStrictContextEnds(t *testing.T) {
 		if d := n.Allow("ann", l); !d.OK || d.Source != stint.SourceStrict || d.Remaining != 9 {
 			t.Errorf("got %+v, want a strict decision with 9 remaining", d)
 		}
-		// A deadline close to StrictTimeout counts as a failure, or such callers would never open
-		// the circuit.
+		// After five missed deadlines close to StrictTimeout, such callers get the fallback at once.
 		r.failStore(stint.CauseTimeout)
 		for range 5 {
 			ctx, cancel := context.WithTimeout(context.Background(), 40*time.Millisecond)
@@ -172,8 +171,10 @@ func TestStrictContextEnds(t *testing.T) {
 			}
 			cancel()
 		}
+		ctx, cancel := context.WithTimeout(context.Background(), 40*time.Millisecond)
+		defer cancel()
 		start := time.Now()
-		if d, err := n.Take(context.Background(), "ann", l, 1); err != nil || d.Source != stint.SourceFallback || time.Since(start) != 0 {
+		if d, err := n.Take(ctx, "ann", l, 1); err != nil || d.Source != stint.SourceFallback || time.Since(start) != 0 {
 			t.Errorf("got %+v, %v after %v, want no more waiting", d, err, time.Since(start))
 		}
 		if _, err := n.Take(nodetest.Canceled(), "ann", l, 1); !errors.Is(err, context.Canceled) {

@@ -77,7 +77,8 @@ func (e *Error) Error() string { return e.Err.Error() }
 // Unwrap returns e.Err.
 func (e *Error) Unwrap() error { return e.Err }
 
-// ErrCircuitOpen is returned in place of calling the backend while the breaker is open.
+// ErrCircuitOpen is returned in place of calling the backend while the breaker is open, or while the backend is too
+// slow for the caller.
 var ErrCircuitOpen error = &Error{Err: errors.New("circuit breaker open")}
 
 // errNoTime is returned in place of calling the backend after the cutoff of callopt.WithFallback.

@@ -185,7 +185,9 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 	}
 	if c.shared != nil {
 		k.call = nil
-		c.shared.err = fault
+		if fault != ErrCircuitOpen { // it may be open only for short deadlines, so each waiting caller checks for itself
+			c.shared.err = fault
+		}
 		close(c.shared.done)
 	}
 	if err != nil {

@@ -240,3 +240,11 @@ func TestProvisionalResult(t *testing.T) {
 		expect(t, tc.name, []any{res.Provisional, res.RetryAfter}, []any{tc.want, wantRetryAfter})
 	}
 }
+
+func TestSkippedCallDoesNotFailItsWaiters(t *testing.T) {
+	f := newLeasedFixture(t, true)
+	r := BackendRequest{Request: op.Request{Hash: f.hash}}
+	r.cached.k, r.cached.shared = f.entry(), &sharedCall{done: make(chan struct{})}
+	f.l.finish(t.Context(), f.now, &r, new(op.Result), false, ErrCircuitOpen)
+	expect(t, "the waiters' error", r.cached.shared.err, nil)
+}

@@ -16,9 +16,9 @@ func TestBlame(t *testing.T) {
 	const full, fair = 100 * time.Millisecond, callopt.FairBudget
 	for call, want := range map[failedCall]failureKind{
 		{budget: full}: backendFailed,
-		{budget: full, took: full/2 - 1, callerGone: true}: callerGaveUp,
-		{budget: full, took: full / 2, callerGone: true}:   backendFailed,
-		{budget: fair, callerGone: true, cutOff: true}:     callerGaveUp,
+		{budget: full, took: full/2 - 1, callerGone: true}:             callerGaveUp,
+		{budget: full, took: full / 2, callerGone: true, cutOff: true}: missedCutoff,
+		{budget: fair, callerGone: true, cutOff: true}:                 callerGaveUp,
 		{budget: fair - 1}:                           backendFailed,
 		{budget: fair - 1, took: fair, cutOff: true}: hopelessCutoff,
 		{budget: fair, took: fair, cutOff: true}:     missedCutoff,
@@ -29,12 +29,12 @@ func TestBlame(t *testing.T) {
 
 func TestCallFeedsTheBreaker(t *testing.T) {
 	for _, tc := range []struct {
-		name             string
-		budget           time.Duration
-		err              error // nil hangs
-		cancels          bool
-		failures, missed int64
-		open             bool
+		name       string
+		budget     time.Duration
+		err        error // nil hangs
+		cancels    bool
+		failures   int64
+		open, slow bool
 	}{
 		{name: "failure", budget: time.Second, err: errDown, failures: 5, open: true},
 		{name: "timeout", budget: time.Second, failures: 5, open: true},
@@ -44,7 +44,7 @@ func TestCallFeedsTheBreaker(t *testing.T) {
 		{name: "canceled", budget: time.Second, cancels: true},
 		{name: "no time"},
 		{name: "hopeless", budget: time.Millisecond, failures: 5},
-		{name: "cutoff", budget: 15 * time.Millisecond, failures: 5, missed: 15 * ms, open: true},
+		{name: "cutoff", budget: 15 * time.Millisecond, failures: 5, slow: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
@@ -65,22 +65,20 @@ func TestCallFeedsTheBreaker(t *testing.T) {
 					expect(t, "the caller's own error", err == context.Canceled, tc.cancels)
 				}
 				expect(t, "failures", f.c.Stats().Failures[0], tc.failures)
-				expect(t, "missed budget", f.c.circuit.missedBudget.Load(), tc.missed)
+				expect(t, "reported as open", f.c.Stats().CircuitOpen, tc.open || tc.slow)
 				expect(t, "open", !f.c.available(), tc.open)
-				expect(t, "leases forfeited", f.c.loss.leasesForfeitedAt.Load() == t0, tc.open)
+				expect(t, "leases forfeited", f.c.loss.leasesForfeitedAt.Load() == t0, tc.open || tc.slow)
 			})
 		})
 	}
 }
 
-func TestOnlyATimelySuccessCancelsFailures(t *testing.T) {
+func TestOnlyATimelySuccessCancelsMisses(t *testing.T) {
 	for took, degraded := range map[int64]bool{15 * ms: false, 15*ms + 1: true} {
 		f := newFixture(t, bucketDef, Config{})
-		f.c.circuit.missedBudget.Store(1)
-		_ = f.c.Call(t.Context(), func(context.Context) error { return errDown })
-		expect(t, "missed budget after a plain failure", f.c.circuit.missedBudget.Swap(15*ms), 0)
+		f.c.recordFailure(0, f.now, f.now, 15*time.Millisecond, classify(errDown))
 		_ = f.c.Call(t.Context(), func(context.Context) error { f.now += took; return nil })
-		expect(t, "degraded", f.c.state().Degraded(), degraded)
+		expect(t, "degraded", f.c.circuit.hasMisses.Load(), degraded)
 		expect(t, "last success", f.c.polling.lastSuccess.Load(), f.now)
 	}
 }
