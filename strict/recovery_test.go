@@ -116,7 +116,8 @@ func (r *replicaSet) checkStored(least, most int64) {
 	}
 }
 
-// Three nodes serve a steady caller through an outage, and reconnect within three seconds.
+// Three nodes serve a steady caller through an outage. A take of 100 then overtakes the writes of two, and 30
+// events refill before the check.
 func TestBucketAfterAnOutage(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
@@ -125,13 +126,13 @@ func TestBucketAfterAnOutage(t *testing.T) {
 		outage, gap time.Duration
 		least, most int64
 	}{
-		{"refilled events do not count", withoutGossip, 0, 2 * time.Minute, 200 * time.Millisecond, 0, 0},
-		{"nor with gossip", withGossip, 0, time.Minute, 200 * time.Millisecond, 0, 0},
-		{"nor after a short outage with gossip", withGossip, 0, 15 * time.Second, 200 * time.Millisecond, 0, 0},
-		{"a short outage adds at most a tenth", withoutGossip, 0, 17 * time.Second, 100 * time.Millisecond, 0, 200},
-		{"a slightly longer one adds nothing", withoutGossip, 0, 21 * time.Second, 100 * time.Millisecond, 0, 0},
-		{"a short outage forgives nothing", withoutGossip, 1000, 17 * time.Second, 100 * time.Millisecond, 970, 970},
-		{"nor does a long one with gossip", withGossip, 1000, time.Minute, 100 * time.Millisecond, 969, 971},
+		{"refilled events do not count", withoutGossip, 0, 30 * time.Second, 200 * time.Millisecond, 70, 70},
+		{"nor with gossip", withGossip, 0, 30 * time.Second, 200 * time.Millisecond, 70, 70},
+		{"nor after a short outage with gossip", withGossip, 0, 15 * time.Second, 200 * time.Millisecond, 70, 70},
+		{"a short outage adds at most a tenth", withoutGossip, 0, 17 * time.Second, 100 * time.Millisecond, 70, 270},
+		{"a slightly longer one adds nothing", withoutGossip, 0, 21 * time.Second, 100 * time.Millisecond, 70, 70},
+		{"a short outage forgives nothing", withoutGossip, 1000, 17 * time.Second, 100 * time.Millisecond, 1060, 1060},
+		{"nor does a long one with gossip", withGossip, 1000, 30 * time.Second, 100 * time.Millisecond, 1059, 1061},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l := stint.Limit{Events: 2000, Per: 200 * time.Second} // a tenth refills in 20 s
@@ -139,6 +140,9 @@ func TestBucketAfterAnOutage(t *testing.T) {
 				r.take(r.nodes[0], tt.before)
 				r.setDown(true)
 				r.sendValid(tt.outage, tt.gap)
+				r.clients[0].down.Store(false)
+				time.Sleep(time.Second)
+				r.take(r.nodes[0], 100)
 				r.reconnect()
 				r.checkStored(tt.least, tt.most)
 			})
@@ -209,6 +213,9 @@ func TestSlidingLimitsKeepTheirDates(t *testing.T) {
 		{"down", 3, withGossip, false, time.Minute},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if tt.gossip {
+				testkit.Long(t)
+			}
 			for _, l := range []stint.Limit{slidingOf100, logOf100} {
 				withReplicas(t, tt.nodes, tt.gossip, l, func(r *replicaSet) {
 					const gap = 800 * time.Millisecond // 75 per minute
@@ -234,6 +241,7 @@ func TestLongLogCountsEventsOnce(t *testing.T) {
 	testkit.Long(t)
 	l := stint.Limit{Events: 500, Per: 20 * time.Minute, Algorithm: stint.SlidingLog}
 	withReplicas(t, 1, withGossip, l, func(r *replicaSet) {
+		time.Sleep(2 * time.Second) // so that Redis ends its first group over a second before the table does
 		allowed := 0
 		for start := time.Now(); time.Since(start) < 2*l.Per-time.Minute; {
 			d := r.nodes[0].Allow(key, r.limit)
@@ -282,6 +290,20 @@ func TestRestoreKeepsTheNewestEvents(t *testing.T) {
 		if allowed := r.send(20, 0); allowed != 10 {
 			r.Errorf("11 s after a charge of 90, %d takes were allowed, want 10", allowed)
 		}
+	})
+}
+
+// The restore has the first pending write, and must leave the later ones to follow.
+func TestRestoreLeavesOutLaterWrites(t *testing.T) {
+	withReplicas(t, 1, withoutGossip, logOf100, func(r *replicaSet) {
+		r.send(10, time.Second)
+		r.setDown(true)
+		r.send(30, time.Second)
+		r.lose()
+		r.reconnect()
+		r.checkStored(40, 40)
+		time.Sleep(23500 * time.Millisecond)
+		r.checkStored(35, 35)
 	})
 }
 

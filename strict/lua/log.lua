@@ -125,26 +125,32 @@ function log.charge(q, s, nx, ny, at)
   end
 end
 
--- restore replaces the log with n events of q.dates, after the first skip. It builds the text once, because
--- a put for each record would keep Redis busy for too long when many keys are restored together.
-function log.restore(q, s, skip, n)
-  local dates, per, parts, size, left = q.dates, q.per, {}, 0, n
-  for p = 1, #dates - 8, 16 do
-    local age, events = unpack('<dd', dates, p)
-    if skip > 0 then
-      events, skip = events - skip, skip - events
+-- trim removes n events from a flat list of records' fields, from the record at index i on in the given direction.
+local function trim(fields, n, i, step)
+  while n > 0 do
+    local events = fields[i + 2] * WORD + fields[i + 1]
+    if events > n then
+      fields[i + 2], fields[i + 1] = amountOf(log, nil, events - n)
+      break
     end
-    if events > left then
-      events = left
-    end
-    if events > 0 and age < per then
-      local y = events % WORD
-      size, left = size + 1, left - events
-      parts[size] = pack('<dI4I4', now - age, y, (events - y) / WORD)
-    end
+    n, i = n - events, i + step
   end
-  s.cx, s.cy = amountOf(log, q, n - left)
-  s.text = table.concat(parts)
+  return i -- the nearest record that is left
+end
+
+-- restore replaces the log with n of the total events in q.dates, after the first skip. These are records with
+-- ages in place of times. It converts them with one unpack and one pack: a call for each record would take
+-- half as long again, and other calls wait when many keys are restored together.
+function log.restore(q, s, skip, n, total)
+  local count = (#q.dates - 8) / 16
+  local fields = { unpack('<' .. string.rep('dI4I4', count), q.dates) }
+  local first = trim(fields, skip, 1, 3)
+  local last = trim(fields, total - skip - n, 3 * count - 2, -3)
+  for i = first, last, 3 do
+    fields[i] = now - fields[i]
+  end
+  s.cx, s.cy = amountOf(log, q, math.min(total - skip, n))
+  s.text = pack('<' .. string.rep('dI4I4', (last - first) / 3 + 1), spread(fields, first, last + 2))
 end
 
 -- give removes events: first at or before the mark, then after it, nearest first. As in memory, a
