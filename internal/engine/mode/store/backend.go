@@ -42,7 +42,8 @@ type BackendRequest struct {
 	Seen       int64  // the usage to start from if the backend has no record; see restore.go
 	Charge     bool   // the pending write includes a charge
 
-	recount func() int64 // returns Seen after an idle period, whose end may reveal a loss
+	countedAt int64        // when Seen was counted
+	recount   func() int64 // returns Seen after an idle period, whose end may reveal a loss
 
 	limit     *Limit
 	total     int64 // in a TakeAll, the events of the key up to and including this request
