@@ -399,3 +399,24 @@ func TestRejectedStateFileIsNoProblemIfAPeerHasTheCounts(t *testing.T) {
 		}
 	})
 }
+
+func TestStateFileWithTooManyLimitsWarns(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		file := filepath.Join(r.TempDir(), "state")
+		n, _ := openWithState(r, file)
+		for i := range 6 {
+			n.Allow("ann", stint.PerDay(10).WithName(fmt.Sprint("api", i)))
+		}
+		n.Close(bg)
+
+		for _, maxLimits := range []int{6, 2} {
+			var log bytes.Buffer
+			logger := slog.New(slog.NewTextHandler(&log, nil))
+			r.Open(stint.Config{MaxKeys: nodetest.MaxKeys, MaxLimits: maxLimits, StateFile: file, Logger: logger}).Close(bg)
+			warned, counted := strings.Contains(log.String(), "MaxLimits"), strings.Contains(log.String(), "skipped=4")
+			if want := maxLimits < 6; warned != want || counted != want {
+				r.Errorf("MaxLimits %d: want a warning about 4 limits: %t, got:\n%s", maxLimits, want, &log)
+			}
+		}
+	})
+}
