@@ -1,0 +1,27 @@
+package gossip
+
+import (
+	"runtime"
+	"testing"
+)
+
+func TestExpiredRecordsFreeTheirMemory(t *testing.T) {
+	liveHeap := func() int64 {
+		runtime.GC()
+		runtime.GC() // empties the pools
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	g := New(Config{Incarnation: 1})
+	empty := liveHeap()
+	for hash := range uint64(30_000) {
+		g.Restore(1, Record{Kind: RecordBan, Hash: hash, Version: 1, Open: true, Until: hour})
+	}
+	full := liveHeap() - empty
+	g.expireRecords(24 * hour)
+	if left := liveHeap() - empty; left > full/20 {
+		t.Errorf("%d of %d bytes are left", left, full)
+	}
+	runtime.KeepAlive(g)
+}
