@@ -14,7 +14,7 @@ import (
 // or a shorter window forgets usage, which must count again if the key returns to its plan. Only the
 // replica that lowered the rate restores the usage, so that the others do not charge it too.
 //
-// It does so when it next serves the key, even if the key has been reset in between. The amounts are only
+// It does so when it next serves the key, unless any replica has reset the key in between. The amounts are only
 // in memory, so a replica that has restarted restores nothing.
 //
 // For example, a key has used 800 of a bucket of 1,000, and moves to a bucket of 100. If it returns to the large
@@ -31,6 +31,9 @@ type formerUsage struct {
 	used     int64
 	from, to time.Time // when it was read, and when it has expired
 	restored int64     // the capacity up to which it has been restored
+
+	wasReset  func(context.Context) bool // since it was read
+	restoring *sync.Once                 // of the next restore, for which parallel requests wait
 }
 
 // at returns how much of the usage the plan would still count. For a sliding window or log, it is
@@ -46,20 +49,20 @@ func (f *formerUsage) at(now time.Time) int64 {
 }
 
 // readUsage dates the usage of a key that is about to leave plan.
-func readUsage(limiter *stint.Limiter, key string, plan stint.Limit, used int64) *formerUsage {
+func readUsage(limiter *stint.Limiter, key string, plan stint.Limit, used int64, wasReset func(context.Context) bool) *formerUsage {
 	now := time.Now()
 	d := limiter.Peek(key)
-	return &formerUsage{plan: plan, used: used, from: now, to: now.Add(d.ResetAfter)}
+	return &formerUsage{plan: plan, used: used, from: now, to: now.Add(d.ResetAfter), wasReset: wasReset}
 }
 
 // remember records f for a key whose new rate keeps up to kept events. It must follow the change, or
 // a parallel request would find nothing to restore, and drop f.
-func (l *loweredRates) remember(key string, f *formerUsage, kept int64) {
+func (l *loweredRates) remember(ctx context.Context, key string, f *formerUsage, kept int64) {
 	l.sweep(f.from)
-	if old := l.find(key); old != nil && old.at(f.from) > f.used {
+	if old := l.find(key); old != nil && old.at(f.from) > f.used && !old.wasReset(context.WithoutCancel(ctx)) {
 		*f = *old
 	}
-	f.restored = kept
+	f.restored, f.restoring = kept, new(sync.Once)
 	l.keys.Store(key, f)
 }
 
@@ -73,7 +76,7 @@ func (l *loweredRates) find(key string) *formerUsage {
 }
 
 // restore raises the usage of key to what was remembered, as far as its rate has room.
-func (l *loweredRates) restore(ctx context.Context, limiter *stint.Limiter, key string) {
+func (l *loweredRates) restore(ctx context.Context, node Node, limiter *stint.Limiter, key string) {
 	f := l.find(key)
 	if f == nil {
 		return
@@ -89,21 +92,37 @@ func (l *loweredRates) restore(ctx context.Context, limiter *stint.Limiter, key 
 	if room == math.MaxInt64 || room <= f.restored || !IsBucket(&rate) && Period(&rate) < Period(&f.plan) {
 		return
 	}
-	next := *f
-	next.restored = room
-	if !l.keys.CompareAndSwap(key, f, &next) {
-		return // a parallel request does it
+
+	f.restoring.Do(func() {
+		f.charge(context.WithoutCancel(ctx), node, limiter, key, room)
+		if room >= capacity(&f.plan) {
+			l.keys.CompareAndDelete(key, f)
+			return
+		}
+		next := *f
+		next.restored, next.restoring = room, new(sync.Once)
+		l.keys.CompareAndSwap(key, f, &next)
+	})
+}
+
+// charge raises the usage of key to f's, but not above room, unless the key has been reset.
+func (f *formerUsage) charge(ctx context.Context, node Node, limiter *stint.Limiter, key string, room int64) {
+	lost := func() int64 {
+		usage, err := limiter.Usage(ctx, key)
+		if err != nil || f.wasReset(ctx) {
+			return 0
+		}
+		return min(f.at(time.Now()), room) - usage.Used
 	}
-	ctx = context.WithoutCancel(ctx)
-	usage, err := limiter.Usage(ctx, key)
-	if err != nil {
+	if lost() <= 0 {
 		return
 	}
-	if lost := min(f.at(time.Now()), room) - usage.Used; lost > 0 {
-		_, _ = limiter.Charge(ctx, key, lost) // a charge must not be repeated
-	}
-	if room >= capacity(&f.plan) {
-		l.keys.CompareAndDelete(key, &next)
+
+	// A customer who keeps retrying gets here right after its payment, before the reset does. If replication is
+	// slower than usual, the charge undoes that reset.
+	node.AwaitReplication(ctx)
+	if n := lost(); n > 0 {
+		_, _ = limiter.Charge(ctx, key, n) // a charge must not be repeated
 	}
 }
 

@@ -1,0 +1,72 @@
+package stint
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/keyform"
+)
+
+// A replica that lowers a key's plan remembers the usage that the lower plan forgets; see internal/plan. It must learn
+// of a reset on any replica, even weeks before it next serves the key. The table's list of resets is not enough: a
+// reset that refunds nothing is not replicated, other keys' resets displace it, and only gossip carries it.
+//
+// So the reset of a key with a plan leaves a mark, in a form that every release stores and that decides no request:
+//
+//   - Normally, the mark is an override that has already ended, under markHash. Its version changes with each reset.
+//   - In strict mode without gossip, it is a ban in the store, under markLimit. Its remaining time gives its age.
+
+// markTTL is how long the store keeps a mark. It outlasts a month's usage, as an ended override does.
+const markTTL = 32 * day
+
+func markHash(keyHash uint64) uint64 { return ^keyHash }
+
+func markLimit(s *limitState) Limit {
+	return PerSecond(1).WithName(fmt.Sprintf("reset-%x", s.table.ID())).WithMode(Strict).withDefaults()
+}
+
+// sharesOnlyStore reports whether other replicas can count the keys of s without knowing this node's overrides.
+func (n *Node) sharesOnlyStore(s *limitState) bool {
+	return n.cluster == nil && n.strict != nil && s.table.UsageBase().Strict
+}
+
+// markReset must precede the reset, so that a replica which finds the usage gone also finds the mark.
+func (n *Node) markReset(ctx context.Context, s *limitState, key string) {
+	hash := s.table.Hash(key)
+	hasPlan := n.engine.Override(s.table, hash) != nil // or has had one
+
+	if n.sharesOnlyStore(s) {
+		// Only other replicas may know the plan. A process with neither the override nor the rule leaves no mark.
+		if hasPlan || slices.ContainsFunc(n.keyForms.Uses(s.name), func(u keyform.Use) bool { return u.Plans }) {
+			// If the store is down, the reset reports that.
+			_ = n.strict.Call(ctx, func(ctx context.Context) error { return n.store.Ban(ctx, markLimit(s), key, markTTL, false) })
+		}
+		return
+	}
+	if hasPlan {
+		n.withEngine(func(now int64) {
+			// An end after its version makes it an expiry, which is forgotten sooner than a removal. MaxOverrides
+			// does not apply to it.
+			_ = n.engine.SetOverride(now, replica.Regular, s.table, markHash(hash), "", "", n.table.Wall(now)+1)
+		})
+	}
+}
+
+// lastReset returns the cluster time of the latest known reset of a key, or 0.
+func (n *Node) lastReset(s *limitState, hash uint64) int64 {
+	at := s.table.LastReset(hash) // a peer of an earlier release leaves no mark
+	if mark := n.engine.Override(s.table, markHash(hash)); mark != nil {
+		at = max(at, int64(mark.Version))
+	}
+	return at
+}
+
+// markedInStore reports whether the store has a mark of key that is at most age old. It assumes so if the store fails.
+func (n *Node) markedInStore(ctx context.Context, s *limitState, key string, age time.Duration) bool {
+	asks, answers := []StoreAsk{{Limit: markLimit(s), Key: key, N: 1, Verb: StorePeek}}, make([]StoreAnswer, 1)
+	err := n.strict.Call(ctx, func(ctx context.Context) error { return backendError(n.cfg.Strict.Decide(ctx, asks, answers)) })
+	return err != nil || answers[0].Banned && markTTL-answers[0].RetryAfter <= age
+}
