@@ -32,8 +32,11 @@ type formerUsage struct {
 	from, to time.Time // when it was read, and when it has expired
 	restored int64     // the capacity up to which it has been restored
 
-	wasReset  func(context.Context) bool // since it was read
-	restoring *sync.Once                 // of the next restore, for which parallel requests wait
+	wasReset func(context.Context) bool // since it was read
+
+	// keepsWindow says that the store still has the usage, because the key has only been blocked or unlimited since.
+	// A restore could then only undo a reset that left no mark.
+	keepsWindow bool
 }
 
 // at returns how much of the usage the plan would still count. For a sliding window or log, it is
@@ -62,7 +65,7 @@ func (l *loweredRates) remember(ctx context.Context, key string, f *formerUsage,
 	if old := l.find(key); old != nil && old.at(f.from) > f.used && !old.wasReset(context.WithoutCancel(ctx)) {
 		*f = *old
 	}
-	f.restored, f.restoring = kept, new(sync.Once)
+	f.restored = kept
 	l.keys.Store(key, f)
 }
 
@@ -76,7 +79,8 @@ func (l *loweredRates) find(key string) *formerUsage {
 }
 
 // restore raises the usage of key to what was remembered, as far as its rate has room.
-func (l *loweredRates) restore(ctx context.Context, node Node, limiter *stint.Limiter, key string) {
+func (k *Keeper) restore(ctx context.Context, key string) {
+	l, limiter := &k.lowered, k.limiter
 	f := l.find(key)
 	if f == nil {
 		return
@@ -93,37 +97,43 @@ func (l *loweredRates) restore(ctx context.Context, node Node, limiter *stint.Li
 		return
 	}
 
-	f.restoring.Do(func() {
-		f.charge(context.WithoutCancel(ctx), node, limiter, key, room)
-		if room >= capacity(&f.plan) {
-			l.keys.CompareAndDelete(key, f)
-			return
-		}
-		next := *f
-		next.restored, next.restoring = room, new(sync.Once)
-		l.keys.CompareAndSwap(key, f, &next)
-	})
+	next := *f
+	next.restored, next.keepsWindow = room, false
+	if !l.keys.CompareAndSwap(key, f, &next) {
+		return // a parallel request does it
+	}
+	// An isolated replica may have had the wrong billing day, and would then restore usage after the quota has renewed.
+	doubtful := k.isolated && otherBoundaries(&f.plan, &rate)
+	if !f.keepsWindow && !doubtful {
+		k.charge(context.WithoutCancel(ctx), key, f, rate)
+	}
+	if room >= capacity(&f.plan) {
+		l.keys.CompareAndDelete(key, &next)
+	}
 }
 
-// charge raises the usage of key to f's, but not above room, unless the key has been reset.
-func (f *formerUsage) charge(ctx context.Context, node Node, limiter *stint.Limiter, key string, room int64) {
-	lost := func() int64 {
-		usage, err := limiter.Usage(ctx, key)
-		if err != nil || f.wasReset(ctx) {
-			return 0
-		}
-		return min(f.at(time.Now()), room) - usage.Used
-	}
-	if lost() <= 0 {
+// charge raises the usage of key to f's, as far as rate has room, unless the key has been reset.
+func (k *Keeper) charge(ctx context.Context, key string, f *formerUsage, rate stint.Limit) {
+	now := time.Now()
+	usage, err := k.limiter.Usage(ctx, key)
+	lost := min(f.at(now), capacity(&rate)) - usage.Used
+	if err != nil || lost <= 0 || f.wasReset(ctx) {
 		return
 	}
+	_, _ = k.limiter.Charge(ctx, key, lost) // a charge must not be repeated
 
-	// A customer who keeps retrying gets here right after its payment, before the reset does. If replication is
-	// slower than usual, the charge undoes that reset.
-	node.AwaitReplication(ctx)
-	if n := lost(); n > 0 {
-		_, _ = limiter.Charge(ctx, key, n) // a charge must not be repeated
-	}
+	// A customer who keeps retrying gets here right after its payment, before the reset does. So refund the charge if
+	// a reset arrives and has not cleared it. New usage can look like the charge, but the key then gets no more than
+	// if it had been reset at this check. If replication is slower than usual, or the node stops, the charge stays.
+	k.node.AfterReplication(func() {
+		if !f.wasReset(ctx) {
+			return
+		}
+		used := k.usage(ctx, key)
+		if refilled := math.Ceil(time.Since(now).Seconds() * perSecond(&rate)); float64(lost-used) <= refilled {
+			_, _ = k.limiter.Return(ctx, key, lost)
+		}
+	})
 }
 
 // sweep drops expired usage, at most once a minute.

@@ -1,6 +1,7 @@
 package plans_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -82,6 +83,7 @@ func TestResetIsFinal(t *testing.T) {
 			}
 			s.send(l.customer, l.paid, l.lowersOn, request, 100) // before the reset has replicated
 		}
+		s.Sync() // a charge that has crossed a reset is refunded
 
 		for turn := range replicas {
 			s.Sync()
@@ -138,13 +140,14 @@ func TestDowngradeAfterAReset(t *testing.T) {
 // One request from a stale session must neither cost a renewal nor give one.
 func TestStaleRequestKeepsTheRenewal(t *testing.T) {
 	testkit.Long(t)
-	for days, want := range map[time.Duration]result{14: {quota: 50, left: 49}, 31: {denied: true}} {
+	for days, want := range map[time.Duration]result{6: {denied: true}, 14: {quota: 50, left: 49}, 31: {denied: true}} {
 		inEachSetup(t, twoPlans, func(s *service) {
 			midnight := time.Now().Add(days * day)
 			s.idleUntil(midnight.Add(-10 * time.Second))
-			stale := map[customer]stint.Limit{{product: billingDays, id: "default"}: billingDays.limit}
-			if s.gossip {
-				stale[customer{product: billingDays, id: "earlier"}] = perMonth(20, 7)
+			stale := map[customer]stint.Limit{
+				{product: billingDays, id: "default"}: billingDays.limit,
+				{product: billingDays, id: "earlier"}: perMonth(20, 7),
+				{product: billingDays, id: "free"}:    perMonth(5, 0),
 			}
 			for c, rate := range stale {
 				s.send(c, c.paid, 0, request, 50)
@@ -188,6 +191,62 @@ func TestSuspensionKeepsTheRenewal(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if got := s.send(c, c.paid, 1, request, 1); got.left != 49 {
 			s.Errorf("on the billing day: got %+v, want 49 left", got)
+		}
+	})
+}
+
+func TestReturnToAPlan(t *testing.T) {
+	testkit.Long(t)
+	inEachSetup(t, twoPlans, func(s *service) {
+		payer, other := customer{product: buckets, id: "payer"}, customer{product: buckets, id: "other"}
+		s.lower([]lapse{{customer: payer, used: 40, unpaid: buckets.limit}, {customer: other, used: 40, unpaid: buckets.limit}})
+
+		start := time.Now()
+		if got := s.send(payer, buckets.paid, 0, request, 1); got.left != 9 || time.Since(start) > 50*time.Millisecond {
+			s.Errorf("got %+v after %s, want 9 left at once", got, time.Since(start))
+		}
+		s.send(payer, buckets.paid, 0, reset, 0)
+		s.send(payer, buckets.paid, 0, request, 20)
+		time.Sleep(time.Second)
+		if got := s.send(payer, buckets.paid, 0, request, 1); got.left != 29 {
+			s.Errorf("after a reset that cleared the restored usage: got %+v, want 29 left", got)
+		}
+
+		ctx, cancel := context.WithCancel(s.Context())
+		cancel()
+		want := int64(49)
+		_, err := s.replicas[0].node.Limiter(buckets.limit.WithMode(s.mode)).Reset(ctx, other.id)
+		if err != nil {
+			want = 9
+		}
+		if got := s.send(other, buckets.paid, 0, request, 1); got.left != want {
+			s.Errorf("after a canceled reset that returned %v: got %+v, want %d left", err, got, want)
+		}
+	})
+}
+
+// The default plan renews on the 1st, which must not renew the paid one.
+func TestDefaultPlanAfterASuspension(t *testing.T) {
+	testkit.Long(t)
+	setup{mode: stint.Strict}.run(t, twoPlans, func(s *service) {
+		s.idleUntil(time.Now().Add(31*day - plan.LowerInterval - 10*time.Second))
+		payer, other := customer{product: billingDays, id: "payer"}, customer{product: billingDays, id: "other"}
+		wants := map[customer]int64{payer: 49, other: 9}
+		for c := range wants {
+			s.send(c, c.paid, 0, request, 40)
+			s.send(c, stint.Blocked(), 0, request, 1)
+		}
+		time.Sleep(plan.LowerInterval + time.Second)
+		for c := range wants {
+			s.send(c, c.limit, 0, request, 1)
+		}
+		time.Sleep(10 * time.Second)
+
+		s.send(payer, payer.paid, 1, reset, 0)
+		for c, want := range wants {
+			if got := s.send(c, c.paid, 0, request, 1); got.left != want {
+				s.Errorf("%s: got %+v, want %d left", c.id, got, want)
+			}
 		}
 	})
 }
