@@ -126,6 +126,7 @@ func (k *Keeper) charge(ctx context.Context, key string, f *formerUsage, rate st
 	// a reset arrives and has not cleared it. New usage can look like the charge, but the key then gets no more than
 	// if it had been reset at this check. If replication is slower than usual, or the node stops, the charge stays.
 	k.node.AfterReplication(func() {
+		ctx := context.Background() // a framework may have reused the request's by now
 		if !f.wasReset(ctx) {
 			return
 		}

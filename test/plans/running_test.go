@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -247,6 +249,62 @@ func TestDefaultPlanAfterASuspension(t *testing.T) {
 			if got := s.send(c, c.paid, 0, request, 1); got.left != want {
 				s.Errorf("%s: got %+v, want %d left", c.id, got, want)
 			}
+		}
+	})
+}
+
+// requestWith sends a request of c that has the given context to the first replica.
+func (s *service) requestWith(ctx context.Context, c customer, rate stint.Limit) {
+	c.plan = rate
+	s.current = &event{customer: c, at: time.Now(), action: request, n: 1}
+	s.replicas[0].handlers[c.product].ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/", nil))
+}
+
+func TestCanceledStaleRequestKeepsTheRenewal(t *testing.T) {
+	for days, want := range map[time.Duration]result{6: {denied: true}, 14: {quota: 50, left: 49}} {
+		setup{mode: stint.Strict}.run(t, twoPlans, func(s *service) {
+			s.idleUntil(time.Now().Add(days*day - 10*time.Second))
+			c, stale := customer{product: billingDays, id: "acme"}, perMonth(20, 7)
+			s.send(c, c.paid, 0, request, 50)
+
+			ctx, cancel := context.WithCancel(s.Context())
+			cancel()
+			s.requestWith(ctx, c, stale)
+			s.send(c, stale, 0, request, 1)
+
+			time.Sleep(11 * time.Second)
+			if got := s.send(c, c.paid, 0, request, 1); got != want {
+				s.Errorf("after %d days: got %+v, want %+v", days, got, want)
+			}
+		})
+	}
+}
+
+// A watchedContext counts the reads of its values.
+type watchedContext struct {
+	context.Context
+	reads atomic.Int64
+}
+
+func (c *watchedContext) Value(key any) any {
+	c.reads.Add(1)
+	return c.Context.Value(key)
+}
+
+// A framework can give a request's context to another request as soon as the handler returns.
+func TestRefundDoesNotUseAFinishedRequest(t *testing.T) {
+	testkit.Long(t)
+	setup{mode: stint.Strict, gossip: true}.run(t, twoPlans, func(s *service) {
+		c := customer{product: buckets, id: "acme"}
+		s.lower([]lapse{{customer: c, used: 40, unpaid: buckets.limit}})
+		ctx := &watchedContext{Context: s.Context()}
+		s.requestWith(ctx, c, c.paid)
+		ctx.reads.Store(0)
+
+		s.send(c, c.paid, 1, reset, 0)
+		time.Sleep(time.Second)
+		if n := ctx.reads.Load(); n > 0 {
+			s.Errorf("the context was read %d times after its request", n)
 		}
 	})
 }
