@@ -93,7 +93,15 @@ func (k *Keeper) restore(ctx context.Context, key string) {
 		return // a temporary override applies, which is no return to the plan
 	}
 	room := capacity(&rate)
-	if room == math.MaxInt64 || room <= f.restored || !IsBucket(&rate) && Period(&rate) < Period(&f.plan) {
+	if room == math.MaxInt64 || room <= f.restored {
+		return
+	}
+	if !IsBucket(&rate) && Period(&rate) < Period(&f.plan) {
+		if f.keepsWindow { // the store's usage now expires with the shorter window
+			next := *f
+			next.keepsWindow = false
+			l.keys.CompareAndSwap(key, f, &next)
+		}
 		return
 	}
 

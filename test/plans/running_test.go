@@ -227,21 +227,22 @@ func TestReturnToAPlan(t *testing.T) {
 	})
 }
 
-// The default plan renews on the 1st, which must not renew the paid one.
+// The default plan and a daily plan renew on the 1st, which must not renew the paid one.
 func TestDefaultPlanAfterASuspension(t *testing.T) {
 	testkit.Long(t)
 	setup{mode: stint.Strict}.run(t, twoPlans, func(s *service) {
 		s.idleUntil(time.Now().Add(31*day - plan.LowerInterval - 10*time.Second))
 		payer, other := customer{product: billingDays, id: "payer"}, customer{product: billingDays, id: "other"}
-		wants := map[customer]int64{payer: 49, other: 9}
+		daily := customer{product: billingDays, id: "daily"}
+		wants := map[customer]int64{payer: 49, other: 9, daily: 9}
 		for c := range wants {
 			s.send(c, c.paid, 0, request, 40)
 			s.send(c, stint.Blocked(), 0, request, 1)
 		}
 		time.Sleep(plan.LowerInterval + time.Second)
-		for c := range wants {
-			s.send(c, c.limit, 0, request, 1)
-		}
+		s.send(payer, payer.limit, 0, request, 1)
+		s.send(other, other.limit, 0, request, 1)
+		s.send(daily, stint.Limit{Events: 5, Calendar: stint.CalendarDay}, 0, request, 1)
 		time.Sleep(10 * time.Second)
 
 		s.send(payer, payer.paid, 1, reset, 0)
@@ -305,6 +306,17 @@ func TestRefundDoesNotUseAFinishedRequest(t *testing.T) {
 		time.Sleep(time.Second)
 		if n := ctx.reads.Load(); n > 0 {
 			s.Errorf("the context was read %d times after its request", n)
+		}
+	})
+}
+
+func TestResetInMemoryNeedsNoContext(t *testing.T) {
+	setup{mode: stint.Shared}.run(t, twoPlans, func(s *service) {
+		limiter := s.start(0, 0).node.Limiter(buckets.limit)
+		limiter.Allow("acme")
+		var none context.Context
+		if n, err := limiter.Reset(none, "acme"); n != 1 || err != nil {
+			s.Errorf("got %d and %v, want a refund of 1", n, err)
 		}
 	})
 }
