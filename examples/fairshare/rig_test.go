@@ -2,6 +2,7 @@ package main
 
 import (
 	"net/http"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 	"github.com/stint-go/stint/strict"
 )
 
-// A cluster is three nodes and their backend, in virtual time.
+// A cluster is some nodes and their backend, in virtual time.
 type cluster struct {
 	*nodetest.Rig
 	mode  stint.Mode
@@ -32,14 +33,16 @@ type replica struct {
 	open sync.WaitGroup // its requests
 }
 
-func inMode(t *testing.T, mode stint.Mode, test func(*cluster)) {
+func inMode(t *testing.T, mode stint.Mode, test func(*cluster)) { onNodes(t, 3, mode, test) }
+
+func onNodes(t *testing.T, nodes int, mode stint.Mode, test func(*cluster)) {
 	c := &cluster{mode: mode}
 	if mode == stint.Strict {
 		c.redis = redistest.Start(t).VirtualClient()
 	}
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		c.Rig = r
-		for range 3 {
+		for range nodes {
 			c.nodes = append(c.nodes, c.startNode())
 		}
 		r.AwaitCluster(c.nodes...)
@@ -75,6 +78,24 @@ func (c *cluster) startNode() *stint.Node {
 	node := c.Open(cfg)
 	c.must(node.Ready(c.Context()))
 	return node
+}
+
+// limiter returns a limiter on each node in turn.
+func (c *cluster) limiter(i int, limit stint.Limit) *stint.Limiter {
+	return c.nodes[i%len(c.nodes)].Limiter(limit)
+}
+
+// mount returns a load balancer whose replicas run api behind middlewares, outermost first.
+func (c *cluster) mount(api http.HandlerFunc, middlewares ...httplimit.Options) http.Handler {
+	var replicas []http.Handler
+	for _, node := range c.nodes {
+		var handler http.Handler = api
+		for _, options := range slices.Backward(middlewares) {
+			handler = httplimit.Must(node, options)(handler)
+		}
+		replicas = append(replicas, handler)
+	}
+	return balance(replicas)
 }
 
 // rules returns the page's rules in the cluster's mode.
