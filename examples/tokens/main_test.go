@@ -229,6 +229,7 @@ func TestBillingMonth(t *testing.T) {
 		if s.warnings.Load() != 1 {
 			s.Error("no warning above 80%")
 		}
+		s.Sync() // a gateway that has the last call's estimate, but not yet its cost, advises a retry in a second
 		if h := s.expect(whole, 429, "insufficient_quota"); h.Get("X-Should-Retry") != "false" {
 			s.Errorf("a spent budget invites a retry: %v", h)
 		}
