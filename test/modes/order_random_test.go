@@ -217,3 +217,29 @@ func TestSlotsKeepACallerWithinItsRate(t *testing.T) {
 		}
 	})
 }
+
+// A caller exceeds its rate once. Then it sends three calls together each second, which its slot keeps within the rate.
+func TestOneDenialDoesNotCauseMore(t *testing.T) {
+	onOneNode(t, func(g *gateway) {
+		rate, slot := g.perTenant("rate", "5/s burst=1"), g.perTenant("slot", stint.Concurrent(1).String())
+		service := timedService(g.first, 10*time.Second, 250*time.Millisecond, rate, slot)
+		g.charge("k", rate.Limit, 1)
+		if exchangeWith(service, "k", time.Minute).Served {
+			g.Fatal("the rate did not deny the first request")
+		}
+
+		var requests sync.WaitGroup
+		for second := 1; second <= 5; second++ {
+			time.Sleep(970 * time.Millisecond)
+			for range 3 {
+				requests.Go(func() {
+					if got := exchangeWith(service, "k", time.Minute); !got.Served && second > 1 {
+						g.Errorf("after %d s: got %+v", second, got)
+					}
+				})
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+		requests.Wait()
+	})
+}
