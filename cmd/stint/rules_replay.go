@@ -137,14 +137,20 @@ func (f *limitFlags) rules() (*rules.Set, error) {
 	return set, err
 }
 
-// sameLog reports whether two arguments name one file, as a link and its target do.
-func sameLog(a, b string) bool {
-	if a == b {
-		return true
+// checkDistinct returns an error if two paths name one file, as a link and its target do.
+func checkDistinct(paths []string) error {
+	var files []os.FileInfo
+	for i, path := range paths {
+		repeated := slices.Contains(paths[:i], path)
+		if file, err := os.Stat(path); err == nil {
+			repeated = repeated || slices.ContainsFunc(files, func(earlier os.FileInfo) bool { return os.SameFile(earlier, file) })
+			files = append(files, file)
+		}
+		if repeated {
+			return fmt.Errorf("%s is named twice: name each log once", path)
+		}
 	}
-	infoA, errA := os.Stat(a)
-	infoB, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+	return nil
 }
 
 func replayFiles(cmd *cobra.Command, cfg replay.Config, paths []string) (*replay.Report, error) {
@@ -154,11 +160,12 @@ func replayFiles(cmd *cobra.Command, cfg replay.Config, paths []string) (*replay
 		}
 		paths = []string{"-"}
 	}
+	if err := checkDistinct(paths); err != nil {
+		return nil, err
+	}
+
 	var logs []replay.Log
-	for i, path := range paths {
-		if slices.ContainsFunc(paths[:i], func(earlier string) bool { return sameLog(earlier, path) }) {
-			return nil, fmt.Errorf("%s is named twice: name each log once", path)
-		}
+	for _, path := range paths {
 		if path == "-" {
 			logs = append(logs, replay.Log{Name: "standard input", Reader: cmd.InOrStdin()})
 			continue

@@ -46,7 +46,7 @@ func splitRuns(sources []*source) (runs []*source) {
 			if i+1 < len(s.runs.starts) {
 				end = s.runs.starts[i+1].offset
 			}
-			in := bufio.NewReaderSize(io.NewSectionReader(s.file, start.offset, end-start.offset), maxLine)
+			in := bufio.NewReaderSize(io.NewSectionReader(s.file, start.offset, end-start.offset), readBuffer)
 			runs = append(runs, &source{name: s.name, in: in, position: start})
 		}
 	}

@@ -12,7 +12,11 @@ import (
 	"github.com/stint-go/stint/internal/fileerr"
 )
 
-const maxLine = 256 << 10
+const (
+	maxLine = 256 << 10
+	// readBuffer is small because all logs are open at once, and a load balancer writes thousands a week.
+	readBuffer = 8 << 10
+)
 
 // A Log is an access log, plain or gzipped.
 type Log struct {
@@ -52,7 +56,7 @@ func openSource(log Log) (*source, error) {
 		}
 	}
 	s.runs.starts = []position{s.position}
-	in := bufio.NewReaderSize(log, maxLine)
+	in := bufio.NewReaderSize(log, readBuffer)
 	start, err := in.Peek(4)
 	if format := otherCompression(string(start)); format != "" {
 		return nil, fmt.Errorf("%s is compressed with %s: decompress it into a pipe, or use gzip", log.Name, format)
@@ -61,7 +65,7 @@ func openSource(log Log) (*source, error) {
 	if magic == "\x1f\x8b" {
 		var unzipped *gzip.Reader
 		unzipped, err = gzip.NewReader(in)
-		in, s.file = bufio.NewReaderSize(unzipped, maxLine), nil
+		in, s.file = bufio.NewReaderSize(unzipped, readBuffer), nil
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("reading %s: %w", log.Name, fileerr.Read.Explain(err))
@@ -85,19 +89,26 @@ func (s *source) ended() bool { return s.in == nil && s.pending.first() == nil }
 
 // readLine returns the next line without its line ending.
 func (s *source) readLine() (_ string, tooLong bool, err error) {
+	var head []byte // of a line that is longer than the buffer
 	line, err := s.in.ReadSlice('\n')
 	for errors.Is(err, bufio.ErrBufferFull) {
 		s.offset += int64(len(line))
+		if len(head) < maxLine {
+			head = append(head, line...)
+		}
 		line, err = s.in.ReadSlice('\n')
-		tooLong = true
 	}
 	s.offset += int64(len(line))
 	s.line++
 	if errors.Is(err, io.EOF) {
 		s.in, err = nil, nil
 	}
-	if tooLong {
+
+	if len(head) >= maxLine {
 		return "", true, err
+	}
+	if head != nil {
+		line = append(head, line...)
 	}
 	line = bytes.TrimLeft(bytes.TrimPrefix(line, []byte("\ufeff")), " \t")
 	return string(bytes.TrimRight(line, "\r\n")), false, err
