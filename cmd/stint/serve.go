@@ -117,6 +117,7 @@ Endpoints:
 				return err
 			}
 			warnOfUnknownVariables(cmd, os.Environ(), log)
+			warnOfEmptyClientCA(cmd, log)
 			return serve(cmd.Context(), &f, log, nil)
 		},
 	}

@@ -60,6 +60,7 @@ Stint's own HTTP API is served only with --http. --limit and --config apply to t
 				return err
 			}
 			defer server.Close()
+			warnOfEmptyClientCA(cmd, log)
 			return serve(cmd.Context(), &f, log, server)
 		},
 	}
