@@ -34,7 +34,7 @@ func (s *Set) query(r *http.Request, who Caller) query {
 	}
 	for _, part := range s.caller {
 		if value := part.value(r); value != "" {
-			q.name, q.key = part.identify(value)
+			q.name, q.key = part.build(value, q.addr, s.ipv6)
 			return q
 		}
 		if part.kind == byAddress {
@@ -48,10 +48,8 @@ func (s *Set) query(r *http.Request, who Caller) query {
 
 // addressOf returns the key for addr, or RemoteAddr if the client has no IP address.
 func (s *Set) addressOf(r *http.Request, addr netip.Addr) string {
-	if !addr.IsValid() {
-		return r.RemoteAddr
-	}
-	return s.addressKey(addr)
+	_, key := keyPart{kind: byAddress}.build(r.RemoteAddr, addr, s.ipv6)
+	return key
 }
 
 // tierOf returns the caller's tier from the first source that has one: the file's callers, the

@@ -31,9 +31,12 @@ func TestCredentialKeysAreSecret(t *testing.T) {
 
 func TestCredentialInOverrideNameWarns(t *testing.T) {
 	for source, suffix := range map[string]string{
-		"header X-Api-Key": "secret X-Api-Key", "header x-auth-token": "secret X-Auth-Token", "header Apikey": "secret Apikey",
+		"header X-Api-Key": "secret X-Api-Key" + keysChange, "header x-auth-token": "secret X-Auth-Token" + keysChange, "header Apikey": "secret Apikey" + keysChange,
 		"secret X-Api-Key": "", "header X-Tenant": "",
 	} {
 		wantWarning(t, "caller: ["+source+"]\nlimits: {search: {limit: 1/s, overrides: {sk_live_123: 9/s}}}", "1:10", suffix)
 	}
 }
+
+// keysChange ends the advice to replace header with secret.
+const keysChange = ", and then set the callers' bans and run-time overrides again, because their keys change and their counts restart"

@@ -1,13 +1,16 @@
 package manual_test
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/rules"
 	"github.com/stint-go/stint/stinttest"
 )
@@ -53,10 +56,42 @@ func TestRulesFileInAService(t *testing.T) {
 	}
 }
 
+// "Define limits" in docs/reference/rules.md.
+func TestRulesFileWithThreeKeys(t *testing.T) {
+	set, err := rules.Parse("rules.yaml", []byte(blocks(t, "reference/rules.md", "yaml")[1]))
+	must(t, err)
+	for _, tt := range []struct {
+		client  string
+		allowed int // of 250 each second, for six seconds
+	}{
+		{"192.0.2.1:%d", 60 + 5},
+		{"192.0.2.%d:1", 900 + 5*15},
+		{"198.18.%d.1:1", 6 * 200},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			limited, err := rules.Middleware(stinttest.Node(t), set, nil, httplimit.Options{})
+			must(t, err)
+			allowed := 0
+			service := limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { allowed++ }))
+			for range 6 {
+				for i := range 250 {
+					r := httptest.NewRequest("GET", "/search", nil)
+					r.RemoteAddr = fmt.Sprintf(tt.client, i+1)
+					service.ServeHTTP(httptest.NewRecorder(), r)
+				}
+				time.Sleep(time.Second)
+			}
+			if allowed != tt.allowed {
+				t.Errorf("%+v: %d were allowed", tt, allowed)
+			}
+		})
+	}
+}
+
 // "Exempt or block callers" in docs/reference/rules.md.
 func TestRulesFileLists(t *testing.T) {
 	files := blocks(t, "reference/rules.md", "yaml")
-	set, err := rules.Parse("rules.yaml", []byte(files[0]+files[1]))
+	set, err := rules.Parse("rules.yaml", []byte(files[0]+files[2]))
 	must(t, err)
 	for _, tt := range []struct {
 		key, address string
