@@ -43,7 +43,7 @@ func (c Client) Get(ctx context.Context, path string, into any) (Response, error
 }
 
 // Do is like [Client.Get] for any method. It sends body as JSON unless body is nil.
-// A denial is not an error.
+// The denial of a take or hold is not an error.
 func (c Client) Do(ctx context.Context, method, path string, body, into any) (Response, error) {
 	req, err := c.newRequest(ctx, method, path, body)
 	if err != nil {
@@ -75,7 +75,9 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 
 	denied := method == http.MethodPost && resp.StatusCode == http.StatusTooManyRequests
 	if resp.StatusCode == http.StatusOK || denied {
-		if decode(data, into) {
+		// The 429 of a proxy, or of a service's own middleware, can look like a result, such as a refund of 0.
+		foreign := denied && path != "/v1/take" && path != "/v1/hold"
+		if !foreign && decode(data, into) {
 			return Response{Denied: denied, Body: data, Limits: resp.Header.Get(LimitsHeader)}, nil
 		}
 	} else if reported := new(Error); decode(data, reported) {

@@ -36,7 +36,7 @@ func TestClientDo(t *testing.T) {
 				io.WriteString(w, tt.body)
 			}))
 			defer server.Close()
-			resp, err := Client{BaseURL: server.URL, HTTP: server.Client()}.Do(t.Context(), tt.method, "/", nil, tt.into)
+			resp, err := Client{BaseURL: server.URL, HTTP: server.Client()}.Do(t.Context(), tt.method, "/v1/hold", nil, tt.into)
 			if tt.wantErr == "" {
 				if err != nil || resp.Denied != (tt.status == 429) || string(resp.Body) != tt.body {
 					t.Errorf("got denied %t, body %s, error %v", resp.Denied, resp.Body, err)
