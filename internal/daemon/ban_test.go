@@ -74,3 +74,12 @@ func TestBanListHidesCredentialsOfRules(t *testing.T) {
 		t.Errorf("got %s, want a digest", got)
 	}
 }
+
+func TestBanUnderADryRoute(t *testing.T) {
+	h, _ := ruled(t, trustProxy+"caller: header X-Key\nlimits: {api: 9/h}\nroutes: {default: {limits: api, dry_run: true}}")
+	expectPost(t, h, "ban", `{"limit":"api","key":"acme","for":60}`, "dry run")
+	expectPost(t, h, "take", `{"limit":"api","key":"acme"}`, "banned:true")
+	if status, _ := forward(h, "GET /", "X-Key: acme"); status != 200 {
+		t.Errorf("forward auth: got status %d, want 200", status)
+	}
+}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/config/yamlfile"
-	"github.com/stint-go/stint/internal/keyform"
 )
 
 // unknownLimitError is [stint.ErrUnknownLimit] with a hint in place of its general advice.
@@ -35,10 +34,9 @@ func (d *Daemon) removedFromRules() map[string]bool {
 	if d.rules == nil {
 		return nil
 	}
-	elsewhere := func(use keyform.Use) bool { return use.File != d.rules.Path() } // in code, or in another file
 	removed := map[string]bool{}
 	for _, name := range d.forms.AllLimits() {
-		removed[name] = !slices.ContainsFunc(d.forms.Uses(name), elsewhere)
+		removed[name] = d.onlyInRules(d.forms.Uses(name))
 	}
 	for _, l := range d.rules.Set().Limits() {
 		delete(removed, l.Name)

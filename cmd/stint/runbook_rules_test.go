@@ -1,0 +1,202 @@
+package main
+
+import (
+	"log/slog"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/rules"
+	"github.com/stint-go/stint/statuspage"
+	"github.com/stint-go/stint/stinttest"
+)
+
+// A fileDrill follows the runbook at a service with a rules file, where the page's commands can miss the caller.
+type fileDrill struct {
+	*drill
+	live *rules.Live
+}
+
+func newFileDrill(t *testing.T, text string, identify rules.Identify) *fileDrill {
+	node, path, logger := stinttest.Node(t), filepath.Join(t.TempDir(), "rules.yaml"), slog.New(slog.DiscardHandler)
+	writeFile(t, path, text)
+	live, err := rules.Open(node, path, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	limited, err := rules.Middleware(node, live, identify, httplimit.Options{Logger: logger})
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := statuspage.Handler(node, statuspage.Options{IsAdmin: everyone, Logger: logger, Rules: live})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	service := limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	d := &drill{onCall: &onCall{T: t, node: node, service: service}, page: http.StripPrefix("/debug/stint", page)}
+	sections := runbookSections(t)
+	for _, heading := range []string{"Free a customer", "Correct an amount", "Raise a quota for a while", "Block a caller"} {
+		d.commands = append(d.commands, sections[heading]...)
+	}
+	return &fileDrill{d, live}
+}
+
+func (d *fileDrill) reload(text string) {
+	d.Helper()
+	writeFile(d.T, d.live.Path(), text)
+	if _, err := d.live.Reload(); err != nil {
+		d.Fatal(err)
+	}
+}
+
+// identifyIn returns a service's own function, which puts each user in the tier that tier points to.
+func identifyIn(tier *string) rules.Identify {
+	return func(r *http.Request) rules.Caller {
+		name, _, _ := r.BasicAuth()
+		return rules.Caller{Key: name, Tier: *tier}
+	}
+}
+
+// quotaChanges selects the runbook's commands that change acme under the limit quota.
+var quotaChanges = []string{"reset --", "return --", "/day", "--remove", "charge --"}
+
+// In this file, the runbook's limits belong to the free tier.
+const twoTiers = "caller: user\nlimits: {user: 100/s, quota: 2/day}\ntiers: {free: [user, quota], pro: [3/day]}\ndefault_tier: free\n"
+
+func TestRunbookUnderTheWrongTier(t *testing.T) {
+	for _, c := range []struct{ callers, tier, warning string }{
+		{"callers: {acme: pro}", "", "the caller's tier is pro, which does not have this limit"},
+		{"", "pro", "applies only while the caller's tier is free"},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			d := newFileDrill(t, twoTiers+c.callers, identifyIn(&c.tier))
+			d.expect("acme", 200)
+			d.follow("ban --limit", "not banned while its tier is pro")
+			d.follow("peek", "RATE pro acme allowed", "user acme banned in some cases", c.warning)
+			d.expect("acme", 200)
+			d.expectQuiet(d.run(true, "ban --limit pro --key acme --for 1h"))
+			d.follow("unban --", "still banned under pro")
+			d.expect("acme", 429)
+			d.expectQuiet(d.run(true, "unban --limit pro --key acme"))
+			d.expect("acme", 200, 429)
+
+			for _, command := range quotaChanges {
+				d.follow(command, c.warning)
+				d.expect("acme", 429)
+			}
+			d.expectQuiet(d.run(true, "reset --limit pro --key acme"))
+			d.expect("acme", 200)
+		})
+	}
+}
+
+func TestRunbookBansACallerOfUnknownTier(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		d := newFileDrill(t, twoTiers, identifyIn(new("pro")))
+		d.follow("ban --limit")
+		d.follow("peek", "RATE user acme banned in some cases")
+		d.run(true, "ban --limit pro --key acme --for 1h")
+		d.expectQuiet(d.run(true, d.command("peek"), "user acme banned 1h"))
+		d.expect("acme", 429)
+	})
+}
+
+func TestRunbookAfterAChangeOfTier(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		tier := "free"
+		d := newFileDrill(t, twoTiers, identifyIn(&tier))
+		d.expect("acme", 200, 200)
+		d.expectQuiet(d.run(true, d.command("peek"), "RATE quota acme denied"))
+
+		tier = "pro"
+		d.expect("acme", 200)
+		d.follow("peek", "RATE quota acme denied in some cases") // both tiers have usage
+		d.reload(twoTiers + "callers: {acme: pro}")
+		d.follow("peek", "quota: the caller's tier is pro")
+		d.run(true, "peek --limit quota --key acme", "the caller's tier is pro")
+		d.run(true, "usage --limit quota --key acme", "the caller's tier is pro")
+	})
+}
+
+func TestRunbookAfterARename(t *testing.T) {
+	const file, warning = "limits: {user: 9/day, quota: 2/day}\nroutes: {default: [user, quota]}", "no longer in the rules file"
+	testkit.Bubble(t, func(t *testing.T) {
+		d := newFileDrill(t, "caller: user\n"+file, nil)
+		d.expect("acme", 200, 200, 429)
+		d.reload("caller: user\n" + strings.NewReplacer("user", "visits", "quota", "searches").Replace(file))
+		d.follow("peek", "RATE searches acme allowed", warning)
+		d.run(true, "peek --limit quota --key acme", warning)
+		d.follow("ban --limit", warning)
+		d.expect("acme", 200, 200, 429)
+		for _, command := range append([]string{"unban --"}, quotaChanges...) {
+			d.follow(command, warning)
+			d.expect("acme", 429)
+		}
+	})
+}
+
+func TestRunbookBesideBlockedAndUnlimitedTiers(t *testing.T) {
+	const file = `caller: user
+limits: {user: 9/day}
+tiers: {free: [user], staff: [unlimited], suspended: [blocked]}
+default_tier: free
+callers: {initech: suspended}
+routes: {default: tier, /admin: blocked}`
+	testkit.Bubble(t, func(t *testing.T) {
+		tier := ""
+		d := newFileDrill(t, file, identifyIn(&tier))
+		d.expect("acme", 200)
+		d.follow("peek", "RATE user acme allowed", "suspended acme denied in some cases")
+		d.run(true, "peek --key initech", "RATE suspended initech denied never")
+		out := d.run(true, d.command("ban --limit"), "while its tier is staff", "under block")
+		if strings.Contains(out, "suspended") || strings.Contains(out, "each tier") {
+			t.Errorf("the advice is a ban that would be refused: %s", out)
+		}
+		d.expect("acme", 429)
+
+		tier = "suspended"
+		d.expect("globex", 429)
+		d.run(true, "peek --key globex", "RATE suspended globex denied")
+		d.reload(strings.Replace(file, "default_tier: free", "default_tier: suspended", 1))
+		d.run(true, "peek --key hooli", "RATE suspended hooli denied")
+	})
+}
+
+// The file counts API keys, but the service names its signed-in users itself. Their fast limit is idle when the operator acts.
+func TestRunbookWithIdentifyBesideSecrets(t *testing.T) {
+	const file = "caller: secret X-Api-Key\nlimits: {user: 1/s, quota: 9/day}\n"
+	for name, c := range map[string]struct {
+		limits   string
+		statuses []int
+		known    bool
+	}{
+		"usage under another limit": {"[user, quota]", []int{200}, true},
+		"recent denial":             {"user", []int{200, 429}, true},
+		"no trace":                  {"user", []int{200}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				d := newFileDrill(t, file+"routes: {default: "+c.limits+"}", identifyIn(new("")))
+				d.follow("ban --limit", "double quotes") // nothing shows yet that acme is an ID
+				d.expect("acme", c.statuses...)
+				time.Sleep(5 * time.Second)
+				d.run(true, "ban --limit user --for 1h --key sk_live", "key: sha256:", "double quotes")
+				spell := strings.NewReplacer().Replace
+				if !c.known {
+					spell = strings.NewReplacer("acme", `"acme"`).Replace
+				}
+				d.run(true, spell(d.command("ban --limit")))
+				d.run(true, spell(d.command("peek")), "user acme banned")
+				d.expect("acme", 429)
+				d.expect("globex", 200)
+				d.run(true, spell(d.command("unban --")))
+				d.expect("acme", 200)
+			})
+		})
+	}
+}
