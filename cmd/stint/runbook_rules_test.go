@@ -200,3 +200,27 @@ func TestRunbookWithIdentifyBesideSecrets(t *testing.T) {
 		})
 	}
 }
+
+func TestRunbookWithIdentifyInAJoinedKey(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		d := newFileDrill(t, "limits: {quota: 1/day}\nroutes: {/: {limits: quota, key: [caller, route]}}", identifyIn(new("")))
+		d.expect("acme", 200, 429)
+		d.run(true, d.command("peek")+" --key /", "RATE quota", " denied ")
+		d.expectQuiet(d.run(true, d.command("reset --")+" --key /"))
+		d.expect("acme", 200, 429)
+	})
+}
+
+func TestRunbookWithKeysOfLimitsInTiers(t *testing.T) {
+	const file = `caller: user
+limits: {user: 9/day, net: {limit: 9/day, key: network}, all: {limit: 99/day, key: everyone}}
+tiers: {free: [user, net, all], pro: [net, all]}
+default_tier: free`
+	testkit.Bubble(t, func(t *testing.T) {
+		d := newFileDrill(t, file, identifyIn(new("pro")))
+		d.follow("ban --limit", "no limit can ban the caller while its tier is pro")
+		d.expect("acme", 200)
+		d.expectQuiet(d.run(true, "ban --limit net --key 192.0.2.0/24 --for 1h"))
+		d.expect("acme", 429)
+	})
+}
