@@ -28,18 +28,3 @@ func (d *Daemon) unknownLimit(name string) error {
 	slices.Sort(names)
 	return fmt.Errorf("limit %q: %w", name, unknownLimitError{yamlfile.OneOf(name, names)})
 }
-
-// removedFromRules returns the limits that only an earlier version of the rules file had. The node keeps them defined.
-func (d *Daemon) removedFromRules() map[string]bool {
-	if d.rules == nil {
-		return nil
-	}
-	removed := map[string]bool{}
-	for _, name := range d.forms.AllLimits() {
-		removed[name] = d.onlyInRules(d.forms.Uses(name))
-	}
-	for _, l := range d.rules.Set().Limits() {
-		delete(removed, l.Name)
-	}
-	return removed
-}
