@@ -93,10 +93,6 @@ func checkKeyStaysHidden(t *testing.T, text string, onDaemon bool) {
 			{"ban", `,"for":60`}, {"ban", `,"for":-1`}, {"unban", ""}, {"override", `,"rate":"2/h"`}, {"override", `,"rate":"x"`},
 			{"charge", `,"n":5`}, {"take", `,"n":2`}, {"take", ""}, {"hold", ""}, {"return", `,"n":1`}, {"reset", ""},
 		} {
-			// A limitation: a daemon does not hash the parts of a joined key in a take, so top shows them.
-			if strings.Contains(text, ", route]") && (c.command == "take" || c.command == "hold") {
-				continue
-			}
 			for _, name := range []string{"api", "unknown"} {
 				for _, key := range []string{apiKey, apiKey + " default"} { // alone, and joined with a route
 					send(page, "POST", "/v1/"+c.command, `{"limit":"`+name+`","key":"`+key+`"`+c.fields+`}`)
