@@ -28,12 +28,14 @@ func (c Config) connection(errs *validate.Errors) api.Client {
 		}
 		e.Host, base = u.Host, strings.TrimSuffix(u.String(), "/")
 	}
+
 	if c.HTTP != nil {
 		if customTLS || e.Socket != "" {
 			errs.Add("HTTP conflicts with a unix URL and the TLS fields: leave it nil, or configure its transport instead")
 		}
 		return api.Client{BaseURL: base, HTTP: c.HTTP, Token: e.Token}
 	}
+
 	if customTLS {
 		if err := e.UseTLS(files); err != nil {
 			errs.Add("CAFile, CertFile or KeyFile: %w", err)

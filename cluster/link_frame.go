@@ -140,6 +140,7 @@ func (w *frameWriter) write(frames []frame, last ...uint32) error {
 	if cap(w.heads) < need {
 		w.heads = make([]byte, 0, 2*need)
 	}
+
 	heads, bufs := w.heads[:0], w.bufs[:0]
 	for _, f := range frames {
 		at := len(heads)
@@ -157,6 +158,7 @@ func (w *frameWriter) write(frames []frame, last ...uint32) error {
 		bufs = append(bufs, heads[at:])
 	}
 	w.bufs = bufs // WriteTo consumes its receiver: keep the array
+
 	if err := w.conn.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
 		return err
 	}
@@ -165,6 +167,7 @@ func (w *frameWriter) write(frames []frame, last ...uint32) error {
 		_, err := bufs.WriteTo(w.conn)
 		return err
 	}
+
 	for _, b := range bufs {
 		w.records.Write(b) // an error stays until Flush
 	}

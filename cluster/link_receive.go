@@ -31,6 +31,7 @@ func (c *Cluster) receive(conn net.Conn) {
 		c.peerLog.log(host, "rejected a link with a malformed preamble", "err", err)
 		return
 	}
+
 	if a := p.check(c.cfg.Label, c.self.Incarnation); a != answerWelcome {
 		conn.Write([]byte{byte(a)})
 		if a == answerLabel && p.identity == "" { // the join that follows a check is logged
@@ -42,6 +43,7 @@ func (c *Cluster) receive(conn net.Conn) {
 		c.answerIdentityCheck(p, conn)
 		return
 	}
+
 	leave, ok := c.enterAsNonMember(p.from, conn)
 	if !ok {
 		conn.Write([]byte{byte(answerBusy)})
@@ -52,6 +54,7 @@ func (c *Cluster) receive(conn net.Conn) {
 		c.serveStream(p.from, conn)
 		return
 	}
+
 	in := &inbound{conn: conn, drop: make(chan struct{})}
 	peer, ok := c.admit(p.from, in)
 	if !ok {
@@ -63,6 +66,7 @@ func (c *Cluster) receive(conn net.Conn) {
 		return
 	}
 	defer func() { <-peer.turn }()
+
 	if _, err := conn.Write([]byte{byte(answerWelcome)}); err != nil || conn.SetDeadline(time.Time{}) != nil {
 		return
 	}

@@ -55,6 +55,7 @@ func (b *streamBudget) checkPlaintextHead(kind byte, more func(int) []byte) erro
 	default: // announces no size
 		return nil
 	}
+
 	// The header is a MessagePack map with the fields Nodes, UserStateLen and Join.
 	const (
 		mapOfThree  = 0x83
@@ -63,6 +64,7 @@ func (b *streamBudget) checkPlaintextHead(kind byte, more func(int) []byte) erro
 	if more(1)[0] != mapOfThree {
 		return errOversized
 	}
+
 	for range 3 {
 		length := more(1)[0] - shortString
 		if length >= 32 {

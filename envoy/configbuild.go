@@ -104,6 +104,7 @@ func (b *configBuilder) addRule(parent, r *rule) bool {
 	if b.full {
 		return false
 	}
+
 	r.parent, r.domain, r.path = parent, parent.domain, parent.path+"."+r.key
 	if r.value != "" {
 		r.path += "_" + r.value
@@ -113,6 +114,7 @@ func (b *configBuilder) addRule(parent, r *rule) bool {
 		b.full = true
 		return false
 	}
+
 	if parent.children == nil {
 		parent.children, parent.wildcards = map[keyValue]*rule{}, map[string][]*rule{}
 	}
@@ -131,10 +133,12 @@ func (b *configBuilder) addRule(parent, r *rule) bool {
 		b.fail(r.at, "share_threshold", "the value has no wildcard: add * to the value, or remove share_threshold")
 	}
 	parent.children[id] = r
+
 	if r.policy != nil {
 		b.config.limited = append(b.config.limited, r)
 		return true
 	}
+
 	const notInherited = "has no effect without a rate_limit on this level: set it beside each rate_limit below"
 	if r.shadowMode {
 		b.warn(r.at, "shadow_mode", notInherited)

@@ -21,6 +21,7 @@ import (
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	memory := reservation{total: &s.reserved}
 	defer memory.release()
+
 	body, err := io.ReadAll(&meteredJSON{body: http.MaxBytesReader(w, r.Body, MaxRequestBytes), memory: &memory})
 	if err == nil && !utf8.Valid(body) {
 		if err = memory.grow(3 * len(body)); err == nil { // as in decodeRequest
@@ -36,6 +37,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("the request is too large: send at most %d bytes", MaxRequestBytes), http.StatusRequestEntityTooLarge)
 		return
 	}
+
 	req := new(rlsv3.RateLimitRequest)
 	if err == nil {
 		err = protojson.Unmarshal(body, req)
@@ -44,6 +46,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "invalid request: "+escape.Line(truncate(err.Error())), http.StatusBadRequest)
 		return
 	}
+
 	res, err := s.ShouldRateLimit(r.Context(), req)
 	if err != nil {
 		code := http.StatusServiceUnavailable
@@ -54,6 +57,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, status.Convert(err).Message(), code)
 		return
 	}
+
 	if body, err = protojson.Marshal(res); err != nil {
 		http.Error(w, "encoding the response: "+err.Error(), http.StatusInternalServerError)
 		return

@@ -26,6 +26,7 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 		s.reportUnknownDomain(req.Domain)
 		return checks, nil
 	}
+
 	replaced := make(map[string]bool)
 	for i, d := range req.Descriptors {
 		c, r := &checks[i], root.match(d.GetEntries())
@@ -54,6 +55,7 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 		default:
 			continue
 		}
+
 		c.quota = c.quota || s.opts.QuotaMode
 		c.stats = active.stats.lookup(req.Domain, d.Entries, r)
 		c.cost, c.refund = int64(max(req.HitsAddend, 1)), d.IsNegativeHits
@@ -66,6 +68,7 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 			c.reported, c.waiveDenied = false, true
 		}
 	}
+
 	for i := range checks {
 		if c := &checks[i]; c.limited() && replaced[c.policy.name] {
 			*c = check{}

@@ -75,6 +75,7 @@ func streamXDS(ctx context.Context, conn grpc.ClientConnInterface, opts XDSOptio
 	if err != nil {
 		return false, err
 	}
+
 	// Each stream starts without a version: a restarted server may reuse one for other rules.
 	var version, nonce, rejected string
 	var reason *status.Status
@@ -85,6 +86,7 @@ func streamXDS(ctx context.Context, conn grpc.ClientConnInterface, opts XDSOptio
 		if err != nil && !errors.Is(err, io.EOF) { // after EOF, Recv has the cause
 			return received, err
 		}
+
 		resp, err := stream.Recv()
 		if err != nil {
 			return received, err
@@ -92,6 +94,7 @@ func streamXDS(ctx context.Context, conn grpc.ClientConnInterface, opts XDSOptio
 		if resp.TypeUrl != xdsTypeURL {
 			return received, fmt.Errorf("received resources of type %q, expected %s", resp.TypeUrl, xdsTypeURL)
 		}
+
 		received, nonce = true, resp.Nonce
 		switch err := opts.apply(parseResources(resp.Resources, opts.LoadOptions)); {
 		case err == nil:

@@ -36,6 +36,7 @@ func New(taker stint.Taker, options Options) (*Server, error) {
 		Failed: options.Failed, Logger: options.Logger,
 		Verdicts: true, Headers: httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.NoHeaders}},
 	}
+
 	var perCall, perMessage []int
 	for i, r := range options.Rules {
 		shared.Rules = append(shared.Rules, r.shared())
@@ -45,6 +46,7 @@ func New(taker stint.Taker, options Options) (*Server, error) {
 			perCall = append(perCall, i)
 		}
 	}
+
 	checker, err := httplimit.NewChecker(taker, shared)
 	if err != nil {
 		errs.Add("%w", err)
@@ -52,6 +54,7 @@ func New(taker stint.Taker, options Options) (*Server, error) {
 	if err := errs.Err("grpclimit"); err != nil {
 		return nil, err
 	}
+
 	begin := func(rules []int, choosers ...chooser) beginFunc {
 		if len(options.Rules) == 0 {
 			return func(ctx context.Context, c Call) *httplimit.Admission {
@@ -61,6 +64,7 @@ func New(taker stint.Taker, options Options) (*Server, error) {
 		subset := checker.Subset(rules...)
 		return func(ctx context.Context, c Call) *httplimit.Admission { return subset.Begin(ctx, &source{ctx, c}) }
 	}
+
 	s := &Server{
 		options: options,
 		unary:   begin(slices.Concat(perCall, perMessage), options.Choose, options.ChoosePerMessage),

@@ -227,6 +227,7 @@ func (t *topology) replacesFailed(old *topology) bool {
 func (l *link) loadTopology(c rueidis.Client) {
 	ctx, cancel := context.WithTimeout(l.ctx, hungAfter)
 	defer cancel()
+
 	command := c.B().ClusterSlots().Build()
 	var previous []*shard
 	if old := l.topology.Load(); old != nil {
@@ -235,6 +236,7 @@ func (l *link) loadTopology(c rueidis.Client) {
 		previous = old.shards
 	}
 	ranges, _ := c.Do(ctx, command).ToArray()
+
 	var owners [clusterSlots]string
 	byAddr := make(map[string]*shard)
 	for _, r := range ranges {
@@ -244,6 +246,7 @@ func (l *link) loadTopology(c rueidis.Client) {
 			byAddr[addr] = nil // its shard is made below
 		}
 	}
+
 	t := new(topology)
 	// Try numbered keys until every primary owns one.
 	for i := 0; len(t.shards) < len(byAddr) && i < 32*clusterSlots; i++ {
@@ -260,6 +263,7 @@ func (l *link) loadTopology(c rueidis.Client) {
 		}
 		byAddr[addr], t.shards = s, append(t.shards, s)
 	}
+
 	for slot, addr := range &owners {
 		t.bySlot[slot] = byAddr[addr]
 	}

@@ -31,6 +31,7 @@ var messages = sync.Pool{New: func() any { return &message{header: http.Header{}
 func newMessage(ctx context.Context, c fiber.Ctx) *message {
 	m, raw := messages.Get().(*message), c.RequestCtx()
 	header := &raw.Request.Header
+
 	m.add(appendAddress(m.text, raw.RemoteAddr()))
 	pattern, path := servedPath(c)
 	m.add(append(m.text, path...))
@@ -41,10 +42,12 @@ func newMessage(ctx context.Context, c fiber.Ctx) *message {
 		m.add(append(m.text, name...))
 		m.add(append(m.text, value...))
 	}
+
 	text, from := string(m.text), 0
 	for _, end := range m.ends {
 		m.values, from = append(m.values, text[from:end]), end
 	}
+
 	v := m.values
 	m.url = pathURL(c, v[1])
 	m.url.RawQuery = v[2]
@@ -55,6 +58,7 @@ func newMessage(ctx context.Context, c fiber.Ctx) *message {
 		RemoteAddr: v[0], RequestURI: v[3], Proto: v[4], Host: v[5], ContentLength: contentLength(header.ContentLength()),
 	}).WithContext(ctx)
 	r.ProtoMajor, r.ProtoMinor, _ = http.ParseHTTPVersion(r.Proto)
+
 	for v = v[6:]; len(v) > 0; v = v[2:] {
 		name := http.CanonicalHeaderKey(v[0])
 		if before := m.header[name]; before != nil {
@@ -63,6 +67,7 @@ func newMessage(ctx context.Context, c fiber.Ctx) *message {
 			m.header[name] = v[1:2:2]
 		}
 	}
+
 	r.Pattern = pattern
 	for _, name := range c.Route().Params {
 		r.SetPathValue(name, strings.Clone(c.Params(name)))

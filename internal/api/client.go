@@ -56,6 +56,7 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 		req.Header.Set(LimitsHeader, c.Limits)
 	}
 	req.Close = c.Close
+
 	resp, err := c.HTTP.Do(req)
 	if failure, ok := errors.AsType[*url.Error](err); ok { // a key in the query, or a user name, may be a token
 		route, _, _ := strings.Cut(path, "?")
@@ -65,6 +66,7 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 		return Response{}, err
 	}
 	defer resp.Body.Close()
+
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
 	if err == nil && len(data) > maxResponse {
 		err = fmt.Errorf("body exceeds %d bytes", maxResponse)
@@ -84,6 +86,7 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 		reported.Status = resp.StatusCode
 		return Response{Body: data}, reported
 	}
+
 	if resp.StatusCode == http.StatusBadRequest && resp.TLS == nil && bytes.Contains(data, []byte("HTTPS")) {
 		return Response{}, fmt.Errorf("%s requires TLS: use https", RedactURL(c.BaseURL))
 	}

@@ -43,12 +43,14 @@ func add[C comparable](c *Crowd, period time.Duration, key string, caller C) (n 
 			c.callers[i].Store(0)
 		}
 	}
+
 	if c.key.Load() != keyHash {
 		if c.others.Add(1) >= patience && c.callers[fewCallers].Load() == 0 {
 			c.since.Store(0)
 		}
 		return n
 	}
+
 	n.Requests = int(c.requests.Add(1))
 	hash, placed := maphash.Comparable(seed, caller)&^1|2, false
 	for i := range c.callers {
@@ -62,6 +64,7 @@ func add[C comparable](c *Crowd, period time.Duration, key string, caller C) (n 
 				slot.CompareAndSwap(hash, hash|1)
 			}
 		}
+
 		entry := slot.Load()
 		if entry == 0 {
 			break

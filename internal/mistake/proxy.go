@@ -127,6 +127,7 @@ func (c *ProxyCheck) ForwardsForMost(r Request, client, peer netip.Addr) bool {
 		return false
 	}
 	defer c.mu.Unlock()
+
 	isNew := c.voteLocked(v)
 	if !v.forwards {
 		// Internal callers can use up the minute's first checks. The sample alone may then have so few
@@ -136,6 +137,7 @@ func (c *ProxyCheck) ForwardsForMost(r Request, client, peer netip.Addr) bool {
 		}
 		return false
 	}
+
 	forwarders, ordinary := c.tallyLocked(v)
 	found := false
 	if ordinary > forwarders+strays {
@@ -144,6 +146,7 @@ func (c *ProxyCheck) ForwardsForMost(r Request, client, peer netip.Addr) bool {
 		c.majority.add(subscriber(claimed), v.seen)
 		found = c.majority.confirmed(ordinary > 0, internal && !IsInternal(claimed), v.seen)
 	}
+
 	// A random sample would miss the ordinary clients beside a busy forger.
 	inDoubt := ordinary < forwarders+safeLead && c.majority.requests < confirmOpposed
 	if !found && (isNew || inDoubt) {

@@ -143,6 +143,7 @@ func reloading[T any](log *slog.Logger, parse func([]string) (T, validity, error
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", files, err)
 	}
+
 	var current atomic.Pointer[version[T]]
 	current.Store(&version[T]{contents: contents, value: value, valid: valid})
 	var reported atomic.Pointer[version[T]]
@@ -161,6 +162,7 @@ func reloading[T any](log *slog.Logger, parse func([]string) (T, validity, error
 			report(old, now)
 			return old.value
 		}
+
 		next := &version[T]{contents: contents}
 		if err == nil {
 			next.value, next.valid, err = parse(contents)
@@ -171,12 +173,14 @@ func reloading[T any](log *slog.Logger, parse func([]string) (T, validity, error
 		if err == nil && old.valid.defect == nil { // peers that tolerate a defect still need renewals
 			err = next.valid.defect
 		}
+
 		if err != nil {
 			if now.Before(next.valid.from) {
 				next.retryAt = next.valid.from
 			}
 			next.value, next.valid = old.value, old.valid
 		}
+
 		switch {
 		case !current.CompareAndSwap(old, next): // a concurrent handshake logs the change
 		case err != nil:

@@ -26,6 +26,7 @@ func Run(ctx context.Context, path string, log *slog.Logger, changed func() bool
 	defer poll.Stop()
 	quiet := time.NewTimer(settle)
 	defer quiet.Stop()
+
 	var first time.Time // time of the oldest unhandled event
 	gone := false
 	for {
@@ -60,6 +61,7 @@ func Run(ctx context.Context, path string, log *slog.Logger, changed func() bool
 			}
 			continue
 		}
+
 		now := time.Now()
 		if first.IsZero() {
 			first = now

@@ -37,6 +37,7 @@ func ExcessNode(text string, most int) int {
 		blocks[len(blocks)-1].entries++
 		entries = blocks[len(blocks)-1].entries
 	}
+
 	plain := false // within an unquoted scalar, where most punctuation is text
 	for i, nodes := 0, 0; i < len(text); i++ {
 		flow := len(open) > 0
@@ -85,6 +86,7 @@ func ExcessNode(text string, most int) int {
 			plain = true
 			continue
 		}
+
 		if plain = false; nodes > most || entries > maxEntries {
 			return i
 		}

@@ -175,6 +175,7 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 	if isBackendFault(ctx, err) {
 		fault = err
 	}
+
 	s := l.cache.shard(r.Hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,6 +184,7 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 		// See TestLeaseOfAFailedShardIsNotRefunded.
 		k.leases.forfeitRefunds()
 	}
+
 	if c.shared != nil {
 		k.call = nil
 		if fault != ErrCircuitOpen { // it may be open only for short deadlines, so each waiting caller checks for itself
@@ -190,6 +192,7 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 		}
 		close(c.shared.done)
 	}
+
 	if err != nil {
 		return
 	}
