@@ -37,6 +37,9 @@ func (l *Live) redactLocked(err error, text []byte) error {
 	faults = slices.Clone(faults)
 	for i, f := range faults {
 		faults[i].Field, faults[i].Text = r.redact(f.Field), r.redact(f.Text)
+		if faults[i].Text != f.Text { // at startup no names are active, so even a tier's can be hidden
+			faults[i].Text += " (stint check-config shows the hidden text)"
+		}
 	}
 	return faults
 }
