@@ -8,6 +8,10 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
+// This file merges the decisions of a check's total and gate into one result. The check is over if either has no
+// room, and it reports the smaller remainder and the later reset. For example, a rate of 150 has a gate that is
+// rounded up to 200. If the total has counted 140 hits and the gate only 30, they leave 10 and 120, so 10 remain.
+
 // finish waits for the calls of b and merges their decisions into the checks. A call that failed has
 // the zero decision, which denies. A refund that failed only overcounts.
 func (s *Service) finish(ctx context.Context, b *batch, checks []check) {
@@ -22,16 +26,21 @@ func (s *Service) finish(ctx context.Context, b *batch, checks []check) {
 			c.observeReset(d)
 			c.depleted = c.depleted || c.left(l, d) < c.need()
 		case takeCall:
-			if *c.consumedBy(l) = d.OK; d.OK {
+			*c.resultAt(l) = consumedIf(d.OK)
+			if d.OK {
 				d.Remaining = saturate.Add(d.Remaining, call.n) // as it was before the request
 			}
 			if l == c.gate {
-				c.gateFull = !d.OK && !d.Banned && d.Remaining == 0
+				if !d.OK && !d.Banned && d.Remaining == 0 {
+					c.atGate = gateFull
+				}
+
 				// These takes are separate calls, so concurrent requests can reach the gate and the
 				// total in different orders. Each could then deny a different request, although
 				// one of the two fits. The store's total, which is the previous call, decides alone,
 				// unless the gate has a ban or an override that the total does not know.
-				if _, overridden := c.override(); b.calls[i-1].decision.Source == stint.SourceStrict && !d.Banned && !overridden {
+				_, overridden := c.override()
+				if b.calls[i-1].decision.Source == stint.SourceStrict && !d.Banned && !overridden {
 					continue
 				}
 			}

@@ -23,7 +23,7 @@ func (s *Service) refund(ctx context.Context, checks []check) {
 func (s *Service) refundDistinct(ctx context.Context, checks []check) {
 	var returns, peeks batch // with matching calls
 	for i := range checks {
-		if c := &checks[i]; c.limited() && c.refund {
+		if c := &checks[i]; c.action() == refundAction {
 			returns.add(returnCall, i, c, c.cost)
 			peeks.add(peekCall, i, c, 0)
 			c.remaining = c.ceiling()
@@ -32,10 +32,12 @@ func (s *Service) refundDistinct(ctx context.Context, checks []check) {
 	if len(returns.calls) == 0 {
 		return
 	}
+
 	returns.start(ctx) // before the peeks, which report what remains afterwards
 	returns.wait()
 	peeks.start(ctx)
 	peeks.wait()
+
 	leftBefore := func(c *check, i int) int64 {
 		return c.left(peeks.calls[i].limiter, peeks.calls[i].decision) - returns.calls[i].refunded
 	}
@@ -50,6 +52,7 @@ func (s *Service) refundDistinct(ctx context.Context, checks []check) {
 			}
 		}
 	}
+
 	s.finish(ctx, &peeks, checks)
 	for _, call := range peeks.calls {
 		checks[call.check].over = false

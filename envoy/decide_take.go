@@ -9,30 +9,66 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// prepare decides what needs neither a take nor a round trip: peeks, and denials that the gate would
-// miss. It reports whether a previous descriptor has the same count.
-func (s *Service) prepare(ctx context.Context, c *check, previous []check) (repeated bool) {
-	if !c.limited() || c.refund {
-		return false
-	}
-	for i := range previous {
-		if p := &previous[i]; c.sameCount(p) {
-			c.earlier += p.cost
-			repeated = repeated || p.cost > 0 || c.cost > 0
+// This file finds the checks that are over, which is rule 2 in decide.go. The usual request is one atomic take of
+// all its checks. The rest handles descriptors without a cost, shadow and quota limits, and reported costs.
+//
+// In strict mode, the descriptors of a request share one round trip to the store. More round trips are
+// needed to report what remains after a refund, for a descriptor that the request repeats, to correct
+// the counts and the wait after a denial, and for a request that passes although a shadow or quota rule
+// in Stint's syntax is exhausted.
+
+// A callOrder says whether other calls may run beside the atomic take. They may not if one descriptor adds to the
+// count of another. A call could then see the cost of a later descriptor, and be over too early. See
+// TestDenialsAndRefunds.
+type callOrder uint8
+
+const (
+	concurrent callOrder = iota // remote peeks and separate takes share the round trip of the atomic take
+	peeksFirst                  // remote peeks get their own round trip, and there are no separate takes
+)
+
+// prepare decides the checks that can or must be decided before the take, and consumes nothing.
+func (s *Service) prepare(ctx context.Context, checks []check) callOrder {
+	order := concurrent
+	for i := range checks {
+		c := &checks[i]
+		if !c.needsRoom() {
+			continue
 		}
+
+		for j := range i {
+			if p := &checks[j]; c.sameCount(p) && (p.cost > 0 || c.cost > 0) {
+				c.earlier += p.cost
+				order = peeksFirst
+			}
+		}
+
+		// A shadow limit's full gate would fail the atomic take, and repeating that costs a round trip.
+		// The store's total is exact, so it needs no gate. See TestOneRoundTrip.
+		if c.shadow && c.total != nil && c.mode == stint.Strict {
+			c.gate = nil
+		}
+		s.decideFromMemory(ctx, c)
 	}
-	// A shadow limit's full gate would fail the atomic take, and repeating that costs a round trip.
-	// The store's total is exact, so it needs no gate. See TestOneRoundTrip.
-	if c.shadow && c.total != nil && c.mode == stint.Strict {
-		c.gate = nil
+
+	if order == peeksFirst {
+		var peeks batch
+		peeks.addPeeks(checks, (*check).remotePeek)
+		peeks.start(ctx)
+		s.finish(ctx, &peeks, checks)
 	}
+	return order
+}
+
+// decideFromMemory decides what needs neither a take nor a round trip: peeks, and denials that the gate would miss.
+func (s *Service) decideFromMemory(ctx context.Context, c *check) {
 	c.remaining = c.ceiling()
 	switch need := c.need(); {
-	case c.cost == 0 && !c.remote():
+	case c.remotePeek(): // left to a batch; see callOrder
+	case c.action() == peekAction:
 		for l := range c.limiters {
 			s.observe(ctx, c, l, l.PeekN(c.key, need), need)
 		}
-	case c.cost == 0: // decide makes the remote peek
 	case c.total != nil && c.capacity == 0:
 		// A rate of 0 has no gate, and a total denies nothing. The take would succeed, and its
 		// refund would cost another round trip. See TestOneRoundTrip.
@@ -47,23 +83,55 @@ func (s *Service) prepare(ctx context.Context, c *check, previous []check) (repe
 		c.remaining = c.left(c.total, d)
 		c.over = c.remaining < need && (c.gate == nil || c.gate.PeekN(c.key, need).OK)
 	}
-	return repeated
 }
 
-// pending reports whether c's cost has been neither consumed nor denied.
+// take decides the checks that prepare has left, and tries to consume their costs.
+func (s *Service) take(ctx context.Context, checks []check, order callOrder) (err error) {
+	var others batch // the calls that run beside the atomic take
+	for i := range checks {
+		if c := &checks[i]; order == concurrent && c.pending() && s.takesAlone(c) {
+			others.add(takeCall, i, c, c.cost)
+			c.state = costSent
+		}
+	}
+
+	// A request that is already denied takes nothing more, but each status reports what remains.
+	// Without a peek, its other descriptors would report a full limit. See TestDenialsAndRefunds.
+	alreadyDenied := s.denies(checks)
+	others.addPeeks(checks, func(c *check) bool {
+		return order == concurrent && c.remotePeek() || alreadyDenied && c.pending()
+	})
+
+	others.start(ctx)
+	if !alreadyDenied {
+		_, err = s.takePending(ctx, checks)
+	}
+	s.finish(ctx, &others, checks)
+
+	// A shadow or quota limit that is over fails the atomic take, but need not deny the request.
+	// The take is repeated without it, or the request would pass uncounted by its other limits.
+	// See TestRandomRequestsMatchModel.
+	for done := false; err == nil && !done && !s.denies(checks); {
+		done, err = s.takePending(ctx, checks)
+	}
+	return err
+}
+
+// pending reports whether c's cost still needs a take.
 func (c *check) pending() bool {
-	return c.limited() && c.cost > 0 && !c.refund && !c.over && !c.taken
+	return c.action() == takeAction && c.state == costOpen && !c.over
 }
 
 // remotePeek reports whether c has no cost, and cannot be decided from memory.
-func (c *check) remotePeek() bool { return c.cost == 0 && !c.refund && c.remote() }
+func (c *check) remotePeek() bool { return c.action() == peekAction && c.remote() }
 
 // takesAlone reports whether c stays out of the atomic take, because its cost can be due although
 // it is over. The atomic take would fail and consume nothing, and charging the cost would then need
 // a second round trip to the store. See TestOneRoundTrip.
 func (s *Service) takesAlone(c *check) bool {
-	return c.mode == stint.Strict && c.total != nil &&
-		(s.opts.ShadowMode || c.reported && !s.opts.StopWhenOverLimit || c.quota && !c.shadow)
+	dueIfDenied := c.costKind == reportedCost && !s.opts.StopWhenOverLimit
+	mayPassIfOver := s.opts.ShadowMode || c.quota && !c.shadow
+	return c.mode == stint.Strict && c.total != nil && (dueIfDenied || mayPassIfOver)
 }
 
 // takePending consumes the costs of all pending checks or of none, and marks those that are over.
@@ -72,6 +140,7 @@ func (s *Service) takePending(ctx context.Context, checks []check) (ok bool, err
 	if !s.shadowsFit(ctx, checks) {
 		return false, nil
 	}
+
 	takes := make([]stint.Take, 0, 2*stackChecks)
 	for i := range checks {
 		if c := &checks[i]; c.pending() {
@@ -83,21 +152,27 @@ func (s *Service) takePending(ctx context.Context, checks []check) (ok bool, err
 	if len(takes) == 0 {
 		return true, nil
 	}
+
 	decisions := slices.Grow(make([]stint.Decision, 0, 2*stackChecks), len(takes))[:len(takes)]
 	if ok, err = s.node.TakeAll(ctx, takes, decisions); err != nil {
 		return false, err
 	}
+
 	next := 0
 	for i := range checks {
 		c := &checks[i]
 		if !c.pending() {
 			continue
 		}
-		c.taken, c.has, c.remaining = ok, [2]bool{ok, ok}, c.ceiling()
+		if ok {
+			c.state = costSent
+		}
+		c.atTotal, c.atGate = consumedIf(ok), consumedIf(ok)
+		c.remaining = c.ceiling()
 		for l := range c.limiters {
 			d := decisions[next]
 			// A decision includes its own take, and the earlier ones of the same count. Adding
-			// them back keeps deductTaken from subtracting them twice.
+			// them back keeps deductCounted from subtracting them twice.
 			for j := next; ok && j >= 0 && (j == next || c.earlier > 0); j-- {
 				if t := &takes[j]; t.Limiter == l && t.Key == c.key {
 					d.Remaining = saturate.Add(d.Remaining, t.N) // as it was before the request
@@ -120,6 +195,7 @@ func (s *Service) shadowsFit(ctx context.Context, checks []check) bool {
 	})
 	peeks.start(ctx)
 	peeks.wait()
+
 	fits := true
 	for _, peek := range peeks.calls {
 		fits = fits && peek.decision.OK
@@ -132,11 +208,19 @@ func (s *Service) shadowsFit(ctx context.Context, checks []check) bool {
 	if fits {
 		return true
 	}
+
 	dryRuns.start(callopt.DryRun(ctx))
 	dryRuns.wait()
 	for _, take := range dryRuns.calls {
-		*checks[take.check].consumedBy(take.limiter) = take.decision.OK
+		*checks[take.check].resultAt(take.limiter) = consumedIf(take.decision.OK)
 	}
 	s.finish(ctx, &peeks, checks)
 	return false
+}
+
+func consumedIf(ok bool) takeResult {
+	if ok {
+		return consumed
+	}
+	return notConsumed
 }

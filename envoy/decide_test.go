@@ -261,3 +261,19 @@ func TestDifferingRulesAreAProblem(t *testing.T) {
 		expect(nodes[0], "options")
 	})
 }
+
+// The example at the top of decide.go holds in every mode.
+func TestWorkedExample(t *testing.T) {
+	test := func(c *serviceCluster) {
+		a := func() *descriptor { return desc("a", "x") }
+		b := func() *descriptor { return desc("b", "x") }
+		c.load(hourly("a", 10), hourly("b", 2))
+		c.expect("9 1", a(), b())
+		c.expect("9 1 over", a(), b(), b())
+		c.expect("6 over", costing(a(), 3), costing(b(), 3))
+		c.expect("0 1", b(), costing(b(), -3))
+		c.expect("6 over", costing(a(), 0), costing(b(), 0))
+	}
+	inClusters(t, test)
+	withRedis(t, envoy.Options{}, func(c *serviceCluster, _ *distantRedis) { test(c) })
+}

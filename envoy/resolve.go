@@ -59,13 +59,15 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 		c.quota = c.quota || s.opts.QuotaMode
 		c.stats = active.stats.lookup(req.Domain, d.Entries, r)
 		c.cost, c.refund = int64(max(req.HitsAddend, 1)), d.IsNegativeHits
-		c.reported = req.HitsAddend > 1
+		if req.HitsAddend > 1 {
+			c.costKind = reportedCost
+		}
 		if d.HitsAddend != nil {
-			c.cost, c.reported = int64(min(d.HitsAddend.Value, maxCost)), true
+			c.cost, c.costKind = int64(min(d.HitsAddend.Value, maxCost)), reportedCost
 		}
 		// A limit in the request replaces the rule's rate, but does not change when the cost is known.
 		if r != nil && r.policy != nil && r.policy.waiveDenied {
-			c.reported, c.waiveDenied = false, true
+			c.costKind = upfrontCost
 		}
 	}
 

@@ -60,5 +60,5 @@ func bypassReplicas(ctx context.Context, peeks []call, checks []check) {
 
 // blocksRetry reports whether c has been charged, and would deny the same cost now.
 func (c *check) blocksRetry() bool {
-	return c.taken && !c.shadow && (c.over || c.depleted || c.remaining < c.need())
+	return c.state == costCounted && !c.shadow && (c.over || c.depleted || c.remaining < c.need())
 }

@@ -183,7 +183,7 @@ func (s *Service) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitReque
 			c.stats.record(c, s.opts.NearLimitRatio)
 		}
 	}
-	if s.opts.ShadowMode && exceeded(checks) {
+	if s.verdict(checks) == shadowAllowed {
 		s.shadowed.Add(1)
 	}
 	return s.respond(req, checks), nil
