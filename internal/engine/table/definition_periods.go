@@ -5,46 +5,58 @@ import (
 	"slices"
 )
 
-// A period is a Change that is cheap to copy.
+// This file lists the definitions that have kept a key's usage, for definition_trace.go.
+//
+//  1. A key follows the history of its limit, except while it has an override.
+//  2. Only the last change of a key's override is known, and the one definition before it.
+//  3. A pause (Unlimited or Blocked) starts no period, because the usage stays under the definition before it.
+//  4. The first period reaches back indefinitely, whatever its date.
+//
+// For example, a limit changes from L1 to L2 at 0:30, and a key has usage throughout:
+//
+//	the key's overrides                 periods
+//	none                                L1, L2 from 0:30
+//	plan P, set at 0:10                 L1, P from 0:10
+//	plan P, and then plan Q at 0:20     P, Q from 0:20
+//	plan P, removed at 0:20             P, L1 from 0:20, L2 from 0:30
+//	plan P, and then blocked at 0:20    P
+
+// A period is a time during which one bucket, window or log kept a key's usage. It lasts until the next one begins.
 type period struct {
 	*Def
 	since int64
 }
 
-// periods appends the definitions under which a key's usage has been kept to buf, oldest first. The
-// first one reaches back indefinitely. Of the key's overrides, only the last change is known.
-//
-// That change happened at o.since. o.prev kept the key's usage before it, and o.usage keeps it now. o.active is
-// the key's override, or nil if it has none any more. For example, a limit changes from L1 to L2 at 0:30:
-//
-//	the key's overrides                 periods
-//	none                                L1, L2 from 0:30
-//	plan P, set at 0:10                 L1, P from 0:10
-//	plan P, removed at 0:20             P, L1 from 0:20, L2 from 0:30
-//	plan P, and then blocked at 0:20    P
+// periods appends a key's periods to buf, oldest first.
 func (l *Limit) periods(buf []period, hash uint64, now int64) []period {
+	// The key's override last changed at o.since. o.prev kept the usage before that, and o.usage keeps it now.
+	// They are the same if the change only paused the key.
 	o := l.overrideAt(hash, now)
-	since := int64(math.MinInt64)
-	// The key has an override, or had one. Without either, the whole history of the limit applies to it.
-	if o.active != nil || o.prev != nil {
-		since = o.since
-	}
-	// The override has ended. If the limit was paused then, it had no rate to take over with, so the usage
-	// stayed under o.prev until the limit resumed.
-	if o.active == nil && o.prev != nil {
-		since = l.resumedAt(since, now)
-	}
-	// If the last change moved the usage to another definition, o.prev is the period before that change. If o.prev
-	// is o.usage, as when the change only blocked the key, nothing moved, and the code below adds that one period.
 	if o.prev != nil && o.prev != o.usage {
 		buf = appendPeriod(buf, &o.prev.Def, math.MinInt64)
 	}
-	// One definition has kept the usage ever since in three cases: the key has an override, its usage is still
-	// under an ended override because the limit is paused, or the table does not date the limit's changes.
-	if o.active != nil || o.usage.gen == overrideGen || l.table.now == nil {
-		return appendPeriod(buf, &o.usage.Def, since)
+
+	// The cases are the states in definition_override_state.go.
+	switch {
+	case o.active != nil: // counting or paused: the key has an override
+		return appendPeriod(buf, &o.usage.Def, o.since)
+	case o.prev == nil: // none
+		return l.appendBasePeriods(buf, o.usage, math.MinInt64)
+	case o.usage.gen == overrideGen: // detached: the override is gone, but keeps the usage while the limit is paused
+		return appendPeriod(buf, &o.usage.Def, l.resumedAt(o.since, now))
+	default: // ended: the limit took over at o.since or, if it was paused then, when it resumed
+		return l.appendBasePeriods(buf, o.usage, l.resumedAt(o.since, now))
 	}
-	// Otherwise the key follows its limit, from the last definition with a rate that had begun by then.
+}
+
+// appendBasePeriods appends the periods of a key that has followed its limit since the given time, and whose usage
+// is now under current.
+func (l *Limit) appendBasePeriods(buf []period, current *version, since int64) []period {
+	if l.table.now == nil { // the limit's changes have no dates; see Config.Now
+		return appendPeriod(buf, &current.Def, since)
+	}
+
+	// Start with the last definition with a rate that had begun by then, or else with the oldest one.
 	history := *l.history.Load()
 	first := 0
 	for i, v := range history {
@@ -52,6 +64,7 @@ func (l *Limit) periods(buf []period, hash uint64, now int64) []period {
 			first = i
 		}
 	}
+
 	for i, v := range history[first:] {
 		if i > 0 {
 			since = max(since, v.since)
@@ -61,7 +74,7 @@ func (l *Limit) periods(buf []period, hash uint64, now int64) []period {
 	return buf
 }
 
-// appendPeriod skips a definition that leaves the usage as it is.
+// appendPeriod appends a period of d, unless d has no rate or equals the last one. It keeps the dates in order.
 func appendPeriod(periods []period, d *Def, since int64) []period {
 	if !d.Kind.Stateful() {
 		return periods
