@@ -9,14 +9,14 @@ import (
 
 // cluster is a few tables that tell each other what they spend, late and out of order.
 type cluster struct {
-	tables []*Table
-	limits [][]*Limit
-	mail   []letter
-	rnd    *rand.Rand
-	now    int64
+	tables   []*Table
+	limits   [][]*Limit
+	inFlight []update
+	rnd      *rand.Rand
+	now      int64
 }
 
-type letter struct {
+type update struct {
 	to, limit int
 	hash      uint64
 	Row
@@ -27,12 +27,12 @@ type letter struct {
 func (c *cluster) send(from, limit int, hash uint64, r Row) {
 	for to := range c.tables {
 		if to != from {
-			c.mail = append(c.mail, letter{to, limit, hash, r, c.now + c.rnd.Int64N(2*second)})
+			c.inFlight = append(c.inFlight, update{to, limit, hash, r, c.now + c.rnd.Int64N(2*second)})
 		}
 	}
 }
 
-func (c *cluster) drain(from int) {
+func (c *cluster) flush(from int) {
 	c.tables[from].Drain(c.rnd.IntN(2) == 0, func(l *Limit, hash uint64, r Row) {
 		for i := range c.limits[from] {
 			if c.limits[from][i] == l {
@@ -43,15 +43,15 @@ func (c *cluster) drain(from int) {
 }
 
 func (c *cluster) deliver() {
-	kept := c.mail[:0]
-	for _, m := range c.mail {
+	kept := c.inFlight[:0]
+	for _, m := range c.inFlight {
 		if m.due > c.now {
 			kept = append(kept, m)
 			continue
 		}
 		c.tables[m.to].Charge(c.limits[m.to][m.limit], m.hash, c.now, m.Row, 0)
 	}
-	c.mail = kept
+	c.inFlight = kept
 }
 
 // Windows converge after any takes, holds, refunds and resets, in whatever order the updates arrive.
@@ -79,7 +79,7 @@ func TestTablesAgree(t *testing.T) {
 		for range 300 {
 			for range 40 {
 				c.now += rnd.Int64N(second / 20)
-				i, j, hash := rnd.IntN(3), rnd.IntN(len(defs)), mix(rnd.IntN(4))
+				i, j, hash := rnd.IntN(3), rnd.IntN(len(defs)), keyHash(rnd.IntN(4))
 				tab, l := c.tables[i], c.limits[i][j]
 				n := 1 + rnd.Int64N(3)
 				mark := tab.Mark(l, c.now)
@@ -104,13 +104,13 @@ func TestTablesAgree(t *testing.T) {
 				}
 				c.deliver()
 				if rnd.IntN(4) == 0 {
-					c.drain(rnd.IntN(3))
+					c.flush(rnd.IntN(3))
 				}
 			}
 			if rnd.IntN(10) > 0 {
 				continue
 			}
-			c.settle(t, seed)
+			c.checkConverged(t, seed)
 			done = done[:0]
 		}
 		if refunded < 100 {
@@ -120,7 +120,7 @@ func TestTablesAgree(t *testing.T) {
 }
 
 // settle delivers all updates, and compares the tables.
-func (c *cluster) settle(t *testing.T, seed uint64) {
+func (c *cluster) checkConverged(t *testing.T, seed uint64) {
 	t.Helper()
 	for range c.tables {
 		for i, tab := range c.tables {
@@ -137,21 +137,21 @@ func (c *cluster) settle(t *testing.T, seed uint64) {
 	}
 	for j := range c.limits[0] {
 		for k := range 4 {
-			want := c.tables[0].windowed(c.limits[0][j], mix(k), c.now)
+			want := c.tables[0].countAndRemaining(c.limits[0][j], keyHash(k), c.now)
 			for i, tab := range c.tables[1:] {
-				if got := tab.windowed(c.limits[i+1][j], mix(k), c.now-int64(i+1)*second/4); got != want {
+				if got := tab.countAndRemaining(c.limits[i+1][j], keyHash(k), c.now-int64(i+1)*second/4); got != want {
 					t.Fatalf("seed %d: limit %d key %d: table %d says %v, table 0 %v", seed, j, k, i+1, got, want)
 				}
 			}
 		}
 	}
 	for _, tab := range c.tables {
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 // windowed is what a table has counted of a key in the window of now, and what remains.
-func (t *Table) windowed(l *Limit, hash uint64, now int64) [2]int64 {
+func (t *Table) countAndRemaining(l *Limit, hash uint64, now int64) [2]int64 {
 	left := t.Peek(l, hash, now, 0).Remaining
 	s := t.shard(hash)
 	i := s.find(hash, l.index)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestBan(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		for _, present := range []bool{false, true} {
 			tab := New(Config{Record: true})
 			l := define(t, tab, name, d)
@@ -53,14 +53,14 @@ func TestBan(t *testing.T) {
 			if i := tab.shards[0].find(7, l.index); tab.shards[0].entries[i].flags&banned != 0 {
 				t.Errorf("%s: the entry still thinks it is banned", name)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		}
 	}
 }
 
 func TestUnban(t *testing.T) {
 	tab := New(Config{})
-	l, other := define(t, tab, "x", def(1, second, 10)), define(t, tab, "y", def(1, second, 10))
+	l, other := define(t, tab, "x", tokenBucket(1, second, 10)), define(t, tab, "y", tokenBucket(1, second, 10))
 	tab.Ban(l, 7, 0, hour)
 	tab.Ban(l, 7, 0, 2*hour) // the last word goes
 	if got := tab.Take(l, 7, 0, 1).RetryAfter; got != 2*hour {
@@ -75,29 +75,29 @@ func TestUnban(t *testing.T) {
 	if got := tab.Take(l, 7, hour, 1); !got.OK || tab.Stats().Bans != 0 {
 		t.Errorf("lifted: %+v, %d bans", got, tab.Stats().Bans)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 func TestBansAreBounded(t *testing.T) {
 	for maxKeys, want := range map[int]int{1: 1, 4: 1, 40: 10} {
 		tab := New(Config{MaxKeys: maxKeys})
-		l := define(t, tab, "x", def(1, second, 10))
+		l := define(t, tab, "x", tokenBucket(1, second, 10))
 		for i := range want {
-			if err := tab.Ban(l, mix(i), 0, hour); err != nil {
+			if err := tab.Ban(l, keyHash(i), 0, hour); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := tab.Ban(l, mix(want), 0, hour); !errors.Is(err, ErrTooManyBans) {
+		if err := tab.Ban(l, keyHash(want), 0, hour); !errors.Is(err, ErrTooManyBans) {
 			t.Errorf("a ban too many: %v", err)
 		}
-		if err := tab.Ban(l, mix(0), 0, 2*hour); err != nil {
+		if err := tab.Ban(l, keyHash(0), 0, 2*hour); err != nil {
 			t.Errorf("a longer ban: %v", err)
 		}
 		tab.Sweep(3*hour, 1, nil)
-		if err := tab.Ban(l, mix(want), 3*hour, 4*hour); err != nil || tab.Stats().Bans != 1 {
+		if err := tab.Ban(l, keyHash(want), 3*hour, 4*hour); err != nil || tab.Stats().Bans != 1 {
 			t.Errorf("after a sweep: %v, %d bans", err, tab.Stats().Bans)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 	tab := New(Config{})
 	for name, k := range map[string]Kind{"a": Unlimited, "b": Blocked} {
@@ -112,20 +112,20 @@ func TestBanOutlivesAll(t *testing.T) {
 	tab := New(Config{MaxKeys: 14})
 	l := learn(t, tab, ID("x"), Def{})
 	tab.Ban(l, 1000, 0, hour)
-	define(t, tab, "x", def(1, second, 10))
+	define(t, tab, "x", tokenBucket(1, second, 10))
 	tab.Take(l, 1001, 0, 1)
 	tab.Ban(l, 1001, 0, hour)
-	tab.Sweep(minutes, 1, nil)
+	tab.Sweep(minute, 1, nil)
 	if got := tab.Stats(); got.Keys != 0 || got.Bans != 2 {
 		t.Errorf("%+v, want no keys and two bans", got)
 	}
 	for hash := range uint64(14) { // full of keys at their limits
-		tab.Take(l, hash, minutes, 10)
+		tab.Take(l, hash, minute, 10)
 	}
-	for _, d := range []Def{def(1, second, 10), fixed(10, second), logging(10, second)} {
+	for _, d := range []Def{tokenBucket(1, second, 10), fixed(10, second), slidingLog(10, second)} {
 		define(t, tab, "x", d)
 		for hash := uint64(1000); hash < 1002; hash++ {
-			if got := tab.Take(l, hash, minutes, 1); got.OK || got.RetryAfter != 59*minutes {
+			if got := tab.Take(l, hash, minute, 1); got.OK || got.RetryAfter != 59*minute {
 				t.Errorf("%v: %+v, want to wait for 59 minutes", d.Kind, got)
 			}
 		}
@@ -133,20 +133,20 @@ func TestBanOutlivesAll(t *testing.T) {
 	if got := tab.Stats().Overflowed; got != 0 {
 		t.Errorf("%d takes went to the overflow entry", got)
 	}
-	tab.Charge(l, 1000, 2*minutes, Row{3, 2 * minutes, 0}, 0) // charges go on
+	tab.Charge(l, 1000, 2*minute, Row{3, 2 * minute, 0}, 0) // charges go on
 	if got := tab.Peek(l, 1000, hour, 0); !got.OK {
 		t.Errorf("when it is over: %+v", got)
 	}
 	tab.Sweep(2*hour, 1, nil)
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // TestBanOfAKeyThatComes: an entry that is made for a banned key knows of the ban.
 func TestBanOfAKeyThatComes(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{})
 		l := define(t, tab, name, d)
-		tab.Ban(l, 7, 0, minutes)
+		tab.Ban(l, 7, 0, minute)
 		tab.Charge(l, 7, second, Row{N: 3, Start: second}, 0)
 		if got := tab.Take(l, 7, second, 1); got.OK || got.RetryAfter != 59*second {
 			t.Errorf("%s: %+v, want to wait for 59 s", name, got)
@@ -155,6 +155,6 @@ func TestBanOfAKeyThatComes(t *testing.T) {
 		if got := tab.Take(l, 7, second, 1); !got.OK || got.Remaining != 6 {
 			t.Errorf("%s, lifted: %+v, want 6 left", name, got)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }

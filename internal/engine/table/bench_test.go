@@ -20,21 +20,21 @@ import (
 // ratios of neighbouring turns: ×xtimerate.
 
 // turn is how many operations are timed together.
-const turn = 20_000
+const opsPerRound = 20_000
 
 // versus times ours against theirs; each does n operations.
-func versus(b *testing.B, ours, theirs func(n int)) {
+func versusXTimeRate(b *testing.B, ours, theirs func(n int)) {
 	b.Helper()
-	against(b, "×xtimerate", ours, theirs)
+	reportRatio(b, "×xtimerate", ours, theirs)
 }
 
 // versusHotKey times work on many keys against takes of one key.
 func versusHotKey(b *testing.B, ours func(n int)) {
 	b.Helper()
-	against(b, "×hot-key", ours, hot(b, def(1e9, second, 1e6)))
+	reportRatio(b, "×hot-key", ours, hotKeyTakes(b, tokenBucket(1e9, second, 1e6)))
 }
 
-func against(b *testing.B, unit string, ours, theirs func(n int)) {
+func reportRatio(b *testing.B, unit string, ours, theirs func(n int)) {
 	b.Helper()
 	b.ReportAllocs()
 	ratios := []float64{}
@@ -42,7 +42,7 @@ func against(b *testing.B, unit string, ours, theirs func(n int)) {
 	for ops < b.N || len(ratios) < 3 {
 		mine, other := timed(ours), timed(theirs)
 		ratios = append(ratios, float64(mine)/float64(other))
-		sum, ops = sum+mine, ops+turn
+		sum, ops = sum+mine, ops+opsPerRound
 	}
 	slices.Sort(ratios)
 	b.ReportMetric(float64(sum)/float64(ops), "ns/op")
@@ -51,12 +51,12 @@ func against(b *testing.B, unit string, ours, theirs func(n int)) {
 
 func timed(f func(n int)) time.Duration {
 	start := time.Now()
-	f(turn)
+	f(opsPerRound)
 	return time.Since(start)
 }
 
 // twice splits the operations between two goroutines.
-func twice(f func(n int)) func(n int) {
+func inTwoGoroutines(f func(n int)) func(n int) {
 	return func(n int) {
 		var wg sync.WaitGroup
 		for range 2 {
@@ -66,7 +66,7 @@ func twice(f func(n int)) func(n int) {
 	}
 }
 
-func allow(l *rate.Limiter) func(n int) {
+func allowCalls(l *rate.Limiter) func(n int) {
 	return func(n int) {
 		for range n {
 			l.Allow()
@@ -75,14 +75,14 @@ func allow(l *rate.Limiter) func(n int) {
 }
 
 var (
-	epoch   = time.Now()
-	noNews  = func(*Limit, uint64, Row) {}
-	plenty  = rate.NewLimiter(1e9, 1e6)
-	nothing = rate.NewLimiter(1e-9, 1)
+	epoch           = time.Now()
+	discardDelta    = func(*Limit, uint64, Row) {}
+	allowingLimiter = rate.NewLimiter(1e9, 1e6)
+	denyingLimiter  = rate.NewLimiter(1e-9, 1)
 )
 
 // hot makes takes of one key.
-func hot(b *testing.B, d Def) func(n int) {
+func hotKeyTakes(b *testing.B, d Def) func(n int) {
 	tab := New(Config{Record: true})
 	tab.SetNodes(3)
 	l := define(b, tab, "api", d)
@@ -95,27 +95,27 @@ func hot(b *testing.B, d Def) func(n int) {
 }
 
 func BenchmarkHotKey(b *testing.B) {
-	versus(b, hot(b, def(1e9, second, 1e6)), allow(plenty))
+	versusXTimeRate(b, hotKeyTakes(b, tokenBucket(1e9, second, 1e6)), allowCalls(allowingLimiter))
 }
 
 func BenchmarkHotKeyParallel(b *testing.B) {
-	versus(b, twice(hot(b, def(1e9, second, 1e6))), twice(allow(plenty)))
+	versusXTimeRate(b, inTwoGoroutines(hotKeyTakes(b, tokenBucket(1e9, second, 1e6))), inTwoGoroutines(allowCalls(allowingLimiter)))
 }
 
 func BenchmarkDenied(b *testing.B) {
-	nothing.Allow()
-	versus(b, hot(b, def(1, 1000*hour, 1)), allow(nothing))
+	denyingLimiter.Allow()
+	versusXTimeRate(b, hotKeyTakes(b, tokenBucket(1, 1000*hour, 1)), allowCalls(denyingLimiter))
 }
 
 func BenchmarkDeniedParallel(b *testing.B) {
-	nothing.Allow()
-	versus(b, twice(hot(b, def(1, 1000*hour, 1))), twice(allow(nothing)))
+	denyingLimiter.Allow()
+	versusXTimeRate(b, inTwoGoroutines(hotKeyTakes(b, tokenBucket(1, 1000*hour, 1))), inTwoGoroutines(allowCalls(denyingLimiter)))
 }
 
 // BenchmarkMillionKeys takes from a million live keys, chosen at random, and drains
 // what is to be told as often as a node does.
 func BenchmarkMillionKeys(b *testing.B) {
-	versusHotKey(b, million(b, def(1000, hour, 1000)))
+	versusHotKey(b, millionKeyTakes(b, tokenBucket(1000, hour, 1000)))
 }
 
 // BenchmarkMillionKeysByAlgorithm does that with other kinds of limits, against the token bucket.
@@ -127,10 +127,10 @@ func BenchmarkMillionKeysByAlgorithm(b *testing.B) {
 		{"fixed", fixed(1000, hour)},
 		{"sliding", sliding(1000, hour)},
 		{"daily", Def{Kind: Window, Window: window.NewCalendar(1000, window.Day, nil), Shared: true}},
-		{"log", logging(20, hour)},
+		{"log", slidingLog(20, hour)},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			against(b, "×bucket", million(b, c.def), million(b, def(1000, hour, 1000)))
+			reportRatio(b, "×bucket", millionKeyTakes(b, c.def), millionKeyTakes(b, tokenBucket(1000, hour, 1000)))
 		})
 	}
 }
@@ -141,17 +141,17 @@ func BenchmarkMillionOverrides(b *testing.B) {
 	for _, rates := range []int64{10, 100_000} {
 		var own []Def
 		for i := range rates {
-			own = append(own, def(1001+i, 1000*hour, 1001+i))
+			own = append(own, tokenBucket(1001+i, 1000*hour, 1001+i))
 		}
-		base := def(1000, 1000*hour, 1000)
-		ours, plain := million(b, base, own...), million(b, base)
-		b.Run(fmt.Sprint("rates=", rates), func(b *testing.B) { against(b, "×plain", ours, plain) })
+		base := tokenBucket(1000, 1000*hour, 1000)
+		ours, plain := millionKeyTakes(b, base, own...), millionKeyTakes(b, base)
+		b.Run(fmt.Sprint("rates=", rates), func(b *testing.B) { reportRatio(b, "×plain", ours, plain) })
 	}
 }
 
 // million makes takes of a million keys, each of which was taken of before.
 // The keys get the overrides in turn.
-func million(b *testing.B, d Def, overrides ...Def) func(n int) {
+func millionKeyTakes(b *testing.B, d Def, overrides ...Def) func(n int) {
 	const keys = 1_000_000
 	tab := New(Config{Record: true})
 	tab.SetNodes(3)
@@ -168,7 +168,7 @@ func million(b *testing.B, d Def, overrides ...Def) func(n int) {
 		}
 		tab.Take(l, hash(i), int64(time.Since(epoch)), 1)
 	}
-	tab.Drain(false, noNews)
+	tab.Drain(false, discardDelta)
 	drained, rnd := int64(time.Since(epoch)), uint64(1)
 	return func(n int) {
 		for range n {
@@ -177,7 +177,7 @@ func million(b *testing.B, d Def, overrides ...Def) func(n int) {
 			tab.Take(l, hash(rnd>>32*keys>>32), now, 1)
 			if now-drained > second/10 {
 				drained = now
-				tab.Drain(false, noNews)
+				tab.Drain(false, discardDelta)
 			}
 		}
 	}
@@ -189,9 +189,9 @@ func BenchmarkInsert(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		tab := New(Config{})
-		l := define(b, tab, "api", def(1000, hour, 1000))
+		l := define(b, tab, "api", tokenBucket(1000, hour, 1000))
 		for i := range keys {
-			tab.Take(l, mix(i), 0, 1)
+			tab.Take(l, keyHash(i), 0, 1)
 		}
 	}
 	b.ReportMetric(float64(b.Elapsed())/float64(b.N)/keys, "ns/key")
@@ -200,7 +200,7 @@ func BenchmarkInsert(b *testing.B) {
 // BenchmarkFlood has nothing but fresh keys come to a full table.
 func BenchmarkFlood(b *testing.B) {
 	tab := New(Config{Record: true})
-	l := define(b, tab, "api", def(1000, hour, 1000))
+	l := define(b, tab, "api", tokenBucket(1000, hour, 1000))
 	i, drained := uint64(0), int64(0)
 	flood := func(n int) {
 		for range n {
@@ -209,7 +209,7 @@ func BenchmarkFlood(b *testing.B) {
 			tab.Take(l, i*0x9e3779b97f4a7c15, now, 1)
 			if now-drained > second/10 {
 				drained = now
-				tab.Drain(false, noNews)
+				tab.Drain(false, discardDelta)
 			}
 		}
 	}
@@ -220,14 +220,14 @@ func BenchmarkFlood(b *testing.B) {
 // BenchmarkTakeAll takes from two limits at once.
 func BenchmarkTakeAll(b *testing.B) {
 	tab := New(Config{Record: true})
-	user, route := define(b, tab, "user", def(1e9, second, 1e6)), define(b, tab, "route", def(1e9, second, 1e6))
+	user, route := define(b, tab, "user", tokenBucket(1e9, second, 1e6)), define(b, tab, "route", tokenBucket(1e9, second, 1e6))
 	into := make([]Result, 2)
-	versus(b, func(n int) {
+	versusXTimeRate(b, func(n int) {
 		for range n {
 			asks := [...]Ask{{user, user.Hash("user:12345"), 1}, {route, route.Hash("GET /"), 1}}
 			tab.TakeAll(asks[:], int64(time.Since(epoch)), into)
 		}
-	}, func(n int) { allow(plenty)(2 * n) })
+	}, func(n int) { allowCalls(allowingLimiter)(2 * n) })
 }
 
 // BenchmarkTakeAllOfThree takes of one key under three limits at once, such as 20/s,
@@ -235,8 +235,8 @@ func BenchmarkTakeAll(b *testing.B) {
 func BenchmarkTakeAllOfThree(b *testing.B) {
 	day := Def{Kind: Window, Window: window.NewCalendar(1e12, window.Day, nil), Shared: true}
 	for name, defs := range map[string][3]Def{
-		"buckets": {def(1e9, second, 1e9), def(2e9, second, 1e9), def(3e9, second, 1e9)},
-		"mixed":   {def(1e9, second, 1e9), sliding(1e12, minutes), day},
+		"buckets": {tokenBucket(1e9, second, 1e9), tokenBucket(2e9, second, 1e9), tokenBucket(3e9, second, 1e9)},
+		"mixed":   {tokenBucket(1e9, second, 1e9), sliding(1e12, minute), day},
 	} {
 		b.Run(name, func(b *testing.B) {
 			tab := New(Config{Record: true})
@@ -246,7 +246,7 @@ func BenchmarkTakeAllOfThree(b *testing.B) {
 				l[i] = define(b, tab, string(rune('a'+i)), d)
 			}
 			key, into := "user:12345", make([]Result, 3)
-			against(b, "×take", func(n int) {
+			reportRatio(b, "×take", func(n int) {
 				for range n {
 					asks := [...]Ask{{l[0], l[0].Hash(key), 1}, {l[1], l[1].Hash(key), 1}, {l[2], l[2].Hash(key), 1}}
 					tab.TakeAll(asks[:], int64(time.Since(epoch)), into)
@@ -263,7 +263,7 @@ func BenchmarkTakeAllOfThree(b *testing.B) {
 // BenchmarkCharge repeatedly applies a peer's deltas for ten thousand keys.
 func BenchmarkCharge(b *testing.B) {
 	tab := New(Config{Record: true})
-	l := define(b, tab, "api", def(1000, second, 1000))
+	l := define(b, tab, "api", tokenBucket(1000, second, 1000))
 	debt := l.Def().Bucket.Debt(10)
 	i := uint64(0)
 	versusHotKey(b, func(n int) {

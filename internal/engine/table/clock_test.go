@@ -18,7 +18,7 @@ func TestStalledCaller(t *testing.T) {
 		"Reset":     func(tab *Table, l *Limit, at int64) { tab.Reset(l, 7, at) },
 		"Charge":    func(tab *Table, l *Limit, at int64) { tab.Charge(l, 7, at, Row{N: 1, Start: now}, second) },
 	}
-	for kind, d := range kinds(10, second) {
+	for kind, d := range allAlgorithms(10, second) {
 		for name, op := range ops {
 			after := func(used, stall int64) Result {
 				tab := New(Config{MaxKeys: 10})
@@ -41,7 +41,7 @@ func TestStalledCaller(t *testing.T) {
 // A jump of cluster time keeps a key's balance and its unsent usage, and locks nobody out.
 func TestStepWall(t *testing.T) {
 	const day, start = 24 * hour, 2401 * hour
-	for kind, d := range kinds(10, day) {
+	for kind, d := range allAlgorithms(10, day) {
 		for _, by := range []int64{-72 * hour, -8 * hour, -11 * second, 11 * second, 30 * hour, 72 * hour} {
 			tab := New(Config{MaxKeys: 10, Record: true})
 			l := define(t, tab, kind, d)

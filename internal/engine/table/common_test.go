@@ -14,14 +14,14 @@ const (
 )
 
 // def is a shared token bucket of so many events per so many nanoseconds.
-func def(events, per, burst int64) Def {
+func tokenBucket(events, per, burst int64) Def {
 	return Def{Kind: Bucket, Bucket: bucket.New(events, per, burst), Shared: true}
 }
 
 // kinds are shared limits of each kind that keeps entries, of so many events per so many
 // nanoseconds.
-func kinds(events, per int64) map[string]Def {
-	return map[string]Def{"bucket": def(events, per, events), "fixed": fixed(events, per), "sliding": sliding(events, per), "log": logging(events, per)}
+func allAlgorithms(events, per int64) map[string]Def {
+	return map[string]Def{"bucket": tokenBucket(events, per, events), "fixed": fixed(events, per), "sliding": sliding(events, per), "log": slidingLog(events, per)}
 }
 
 func fixed(events, per int64) Def {
@@ -32,7 +32,7 @@ func sliding(events, per int64) Def {
 	return Def{Kind: Window, Window: window.NewSliding(events, per), Shared: true}
 }
 
-func logging(events, per int64) Def {
+func slidingLog(events, per int64) Def {
 	return Def{Kind: Log, Log: window.NewLog(events, per), Shared: true}
 }
 
@@ -60,35 +60,35 @@ func charge(tab *Table, l *Limit, hash uint64, now, n, start, debt int64) {
 }
 
 // news is one emitted entry.
-type news struct {
+type delta struct {
 	limit    *Limit
 	hash     uint64
 	n, start int64
 }
 
 // told is what a drain of everything emits, by key and by where it lies.
-func told(tab *Table) map[modelID]map[Row]int64 {
-	all := map[modelID]map[Row]int64{}
+func flushByKey(tab *Table) map[limitKey]map[Row]int64 {
+	all := map[limitKey]map[Row]int64{}
 	tab.Drain(false, func(l *Limit, hash uint64, r Row) {
-		at := all[modelID{l, hash}]
+		at := all[limitKey{l, hash}]
 		if at == nil {
 			at = map[Row]int64{}
-			all[modelID{l, hash}] = at
+			all[limitKey{l, hash}] = at
 		}
 		at[Row{Start: r.Start, Per: r.Per}] += r.N
 	})
 	return all
 }
 
-func drain(tab *Table, urgentOnly bool) (all []news, since int64, any bool) {
+func flushDeltas(tab *Table, urgentOnly bool) (all []delta, since int64, any bool) {
 	since, any = tab.Drain(urgentOnly, func(l *Limit, hash uint64, r Row) {
-		all = append(all, news{l, hash, r.N, r.Start})
+		all = append(all, delta{l, hash, r.N, r.Start})
 	})
 	return all, since, any
 }
 
 // check verifies the invariants of an idle table.
-func check(t testing.TB, tab *Table) {
+func checkInvariants(t testing.TB, tab *Table) {
 	t.Helper()
 	keys, bans := 0, 0
 	for i := range tab.shards {

@@ -31,7 +31,7 @@ func TestInherit(t *testing.T) {
 }
 
 func TestInheritWhilePaused(t *testing.T) {
-	quota := def(10, hour, 10)
+	quota := tokenBucket(10, hour, 10)
 	k := newOneKey(t, blocking)
 	for range 2 { // the second time adds no generations
 		k.at(9).l.Inherit([]Change{{fastRate, 0}, {quota, second}, {blocking, 2 * second}}, true)
@@ -73,8 +73,8 @@ func TestSetLastChange(t *testing.T) {
 	blockedUnused := func(k *oneKey) { k.override(blocking) }
 	blocked := func(k *oneKey) { k.take(10); k.override(blocking) }
 	limitBlocked := func(k *oneKey) { k.take(10); k.setBase(blocking) }
-	ended := func(k *oneKey) { k.override(fastRate); k.take(10); k.remove() }
-	detached := func(k *oneKey) { k.override(fastRate); k.take(10); k.setBase(blocking); k.remove() }
+	ended := func(k *oneKey) { k.override(fastRate); k.take(10); k.removeOverride() }
+	detached := func(k *oneKey) { k.override(fastRate); k.take(10); k.setBase(blocking); k.removeOverride() }
 	redefined := func(k *oneKey) { k.take(10); k.setBase(fastRate); k.at(4).setBase(blocking) }
 	plan := Change{planRate, -second}
 	for name, c := range map[string]struct {
@@ -106,7 +106,7 @@ func TestSetLastChange(t *testing.T) {
 			if got := k.tab.Stats().Keys; got != 1 {
 				t.Errorf("%d entries, want 1", got)
 			}
-			check(t, k.tab)
+			checkInvariants(t, k.tab)
 		})
 	}
 }
@@ -157,7 +157,7 @@ func TestAdoptedPlanIsReplicatedOnlyIfShared(t *testing.T) {
 		l := define(t, tab, "x", pause)
 		l.SetLastChange(1, 0, Change{plan, 0}, true)
 		charge(tab, l, 1, 0, 5, 0, 0)
-		if n, sent := tab.Reset(l, 1, 0), told(tab); n != 5 || len(sent) != want {
+		if n, sent := tab.Reset(l, 1, 0), flushByKey(tab); n != 5 || len(sent) != want {
 			t.Errorf("shared %v: reset %d events and sent %v", shared, n, sent)
 		}
 	}

@@ -8,9 +8,9 @@ import (
 
 // Buckets of 100 events. Only fastRate refills a whole event within a minute.
 var (
-	slowRate = def(1, hour, 100)
-	planRate = def(2, hour, 100)
-	fastRate = def(1, second, 100)
+	slowRate = tokenBucket(1, hour, 100)
+	planRate = tokenBucket(2, hour, 100)
+	fastRate = tokenBucket(1, second, 100)
 	blocking = Def{Kind: Blocked, Shared: true}
 )
 
@@ -35,12 +35,12 @@ func (k *oneKey) at(seconds int64) *oneKey {
 	return k
 }
 
-func (k *oneKey) take(n int64)   { k.tab.Take(k.l, 1, k.now, n) }
-func (k *oneKey) charge(n int64) { charge(k.tab, k.l, 1, k.now, n, k.now, bucket.Never) }
-func (k *oneKey) setBase(d Def)  { define(k.T, k.tab, "x", d) }
-func (k *oneKey) override(d Def) { k.tab.SetOverride(k.l, 1, k.now, d, bucket.Never) }
-func (k *oneKey) remove()        { k.tab.RemoveOverride(k.l, 1, k.now) }
-func (k *oneKey) sweep()         { k.tab.Sweep(k.now, len(k.tab.shards), nil) }
+func (k *oneKey) take(n int64)    { k.tab.Take(k.l, 1, k.now, n) }
+func (k *oneKey) charge(n int64)  { charge(k.tab, k.l, 1, k.now, n, k.now, bucket.Never) }
+func (k *oneKey) setBase(d Def)   { define(k.T, k.tab, "x", d) }
+func (k *oneKey) override(d Def)  { k.tab.SetOverride(k.l, 1, k.now, d, bucket.Never) }
+func (k *oneKey) removeOverride() { k.tab.RemoveOverride(k.l, 1, k.now) }
+func (k *oneKey) sweep()          { k.tab.Sweep(k.now, len(k.tab.shards), nil) }
 
 // wantUsage checks the key's usage, and the definition under which it is kept.
 func (k *oneKey) wantUsage(used int64, under Def) {
@@ -83,10 +83,10 @@ func TestOverrideFollowsTheLimitsSettings(t *testing.T) {
 }
 
 func TestOverrideDoesNotReviveExpiredUsage(t *testing.T) {
-	k := newOneKey(t, logging(10, 10*second))
+	k := newOneKey(t, slidingLog(10, 10*second))
 	k.take(10)
-	k.at(20).override(logging(10, hour))
-	k.wantUsage(0, logging(10, hour))
+	k.at(20).override(slidingLog(10, hour))
+	k.wantUsage(0, slidingLog(10, hour))
 }
 
 func TestOverrideExpiresIntoTheBaseOfItsTime(t *testing.T) {
@@ -124,7 +124,7 @@ func TestOverrideEndsDuringAPause(t *testing.T) {
 	k.override(planRate)
 	k.take(100)
 	k.at(1).setBase(blocking)
-	k.at(2).remove()
+	k.at(2).removeOverride()
 	k.at(9).wantUsage(100, planRate)
 	k.at(10).setBase(fastRate)
 	k.at(20).setBase(blocking)
@@ -137,7 +137,7 @@ func TestDetachedOverrideReplaysNoChanges(t *testing.T) {
 	k.override(blocking)
 	k.at(10).setBase(fastRate)
 	k.at(20).setBase(blocking)
-	k.at(30).remove()
+	k.at(30).removeOverride()
 	k.at(40).wantUsage(100, slowRate)
 	k.at(50).wantUsage(100, slowRate)
 }
@@ -151,11 +151,11 @@ func TestBlockingOverridePrecedesTheDefinition(t *testing.T) {
 }
 
 func TestDebtOutlastsItsOverride(t *testing.T) {
-	small := def(1, hour, 1)
+	small := tokenBucket(1, hour, 1)
 	k := newOneKey(t, small)
-	k.override(def(1, hour, 1000))
+	k.override(tokenBucket(1, hour, 1000))
 	k.charge(4000)
-	k.remove()
+	k.removeOverride()
 	k.take(1)
 	k.wantUsage(3001, small)
 	k.at(7200).sweep()
@@ -167,7 +167,7 @@ func TestOverrideIsRememberedForAHold(t *testing.T) {
 	k := newOneKey(t, slowRate)
 	k.override(planRate)
 	k.take(100)
-	k.remove()
+	k.removeOverride()
 	k.at(7200).tab.Sweep(k.now, len(k.tab.shards), func(_, _ uint64) bool { return true })
 	if got := k.l.LastChange(1, k.now).Def; got != planRate {
 		t.Errorf("with a hold, the previous definition is %+v, want the plan", got)

@@ -15,7 +15,7 @@ func TestOverridesPreserveUsage(t *testing.T) {
 	const keys, per = 8, 1000 * hour
 	defs := []Def{
 		{Kind: Unlimited, Shared: true}, {Kind: Blocked, Shared: true},
-		def(500, per, 500), def(1000, per, 900), fixed(600, per), sliding(700, 2*per), logging(800, per),
+		tokenBucket(500, per, 500), tokenBucket(1000, per, 900), fixed(600, per), sliding(700, 2*per), slidingLog(800, per),
 	}
 	for seed := range testkit.Seeds(t, 200) {
 		rnd, now := rand.New(rand.NewPCG(seed, 1)), second
@@ -73,15 +73,15 @@ func TestOverridesPreserveUsage(t *testing.T) {
 		if tab.Drain(false, flush); unsent != [keys]int64{} {
 			t.Fatalf("seed %d: not flushed: %v", seed, unsent)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 func TestOverrideExpiresOnTime(t *testing.T) {
 	for _, sweep := range []bool{false, true} {
 		tab := New(Config{MaxKeys: 100})
-		l := define(t, tab, "x", def(1, hour, 100))
-		tab.SetOverride(l, 1, 0, def(1, second, 50), 10*second)
+		l := define(t, tab, "x", tokenBucket(1, hour, 100))
+		tab.SetOverride(l, 1, 0, tokenBucket(1, second, 50), 10*second)
 		tab.Take(l, 1, 0, 50)
 		if sweep {
 			tab.Sweep(hour, 1, nil)
@@ -97,7 +97,7 @@ func TestOverrideExpiresOnTime(t *testing.T) {
 
 func TestOverrideAndDenyCache(t *testing.T) {
 	tab := New(Config{MaxKeys: 100})
-	l := define(t, tab, "x", def(1, hour, 1))
+	l := define(t, tab, "x", tokenBucket(1, hour, 1))
 	for burst := int64(2); burst < 5; burst++ {
 		allowed := 0
 		for range 3 * denyStreak {
@@ -108,19 +108,19 @@ func TestOverrideAndDenyCache(t *testing.T) {
 		if allowed != 1 {
 			t.Fatalf("%d allowed after the burst rose to %d, want 1", allowed, burst-1)
 		}
-		tab.SetOverride(l, 1, 0, def(1, hour, burst), bucket.Never)
+		tab.SetOverride(l, 1, 0, tokenBucket(1, hour, burst), bucket.Never)
 	}
 }
 
 func TestOverrideInFullTable(t *testing.T) {
 	tab := New(Config{MaxKeys: 1})
-	l := define(t, tab, "x", def(100, hour, 100))
+	l := define(t, tab, "x", tokenBucket(100, hour, 100))
 	tab.Take(l, 1, 0, 100)
-	tab.SetOverride(l, 2, 0, def(5, hour, 5), bucket.Never)
+	tab.SetOverride(l, 2, 0, tokenBucket(5, hour, 5), bucket.Never)
 	if !tab.Take(l, 2, 0, 5).OK || tab.Take(l, 2, 0, 1).OK {
 		t.Error("the key did not get exactly its own 5 events")
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 func TestBanOutranksOverride(t *testing.T) {
@@ -141,10 +141,10 @@ func TestBanOutranksOverride(t *testing.T) {
 func TestManyOverridesAreFreed(t *testing.T) {
 	keys := testkit.Size(20_000, 200_000, 1_000_000)
 	tab := New(Config{MaxKeys: keys})
-	l, rates := define(t, tab, "x", def(1, hour, 1)), keys/10
+	l, rates := define(t, tab, "x", tokenBucket(1, hour, 1)), keys/10
 	burst := func(i int) int64 { return int64(2 + i%rates) }
 	for i := range keys {
-		tab.SetOverride(l, mix(i), 0, def(burst(i), hour, burst(i)), hour)
+		tab.SetOverride(l, keyHash(i), 0, tokenBucket(burst(i), hour, burst(i)), hour)
 	}
 	if n, each := tab.pool.len(), tab.Bytes()/int64(keys); n != rates || each > 85 {
 		t.Errorf("%d definitions and %d bytes per override, want %d and at most 85", n, each, rates)
@@ -152,15 +152,15 @@ func TestManyOverridesAreFreed(t *testing.T) {
 	if got, _ := l.MaxCapacity(0); got != float64(rates+1) {
 		t.Errorf("largest burst %v, want %d", got, rates+1)
 	}
-	if n := testing.AllocsPerRun(100, func() { tab.Take(l, mix(99), 0, 1) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { tab.Take(l, keyHash(99), 0, 1) }); n != 0 {
 		t.Errorf("a take allocates %v times", n)
 	}
 	for i := range keys {
-		if got := l.DefFor(mix(i), 0).Bucket.Burst(); got != burst(i) {
+		if got := l.DefFor(keyHash(i), 0).Bucket.Burst(); got != burst(i) {
 			t.Fatalf("key %d has burst %d, want %d", i, got, burst(i))
 		}
 		if i%2 == 0 {
-			tab.RemoveOverride(l, mix(i), 0)
+			tab.RemoveOverride(l, keyHash(i), 0)
 		}
 	}
 	if n := tab.pool.len(); n != rates/2 {
@@ -176,9 +176,9 @@ func TestManyOverridesAreFreed(t *testing.T) {
 
 func TestWrongOverrideHintsAreIgnored(t *testing.T) {
 	tab := New(Config{MaxKeys: 100})
-	x, y := define(t, tab, "x", def(1, hour, 1)), define(t, tab, "y", def(1, hour, 1))
+	x, y := define(t, tab, "x", tokenBucket(1, hour, 1)), define(t, tab, "y", tokenBucket(1, hour, 1))
 	set := func(l *Limit, key int, burst int64, hint *Pooled) *Pooled {
-		return tab.SetPooledOverride(l, mix(key), 0, def(burst, hour, burst), hour, hint)
+		return tab.SetPooledOverride(l, keyHash(key), 0, tokenBucket(burst, hour, burst), hour, hint)
 	}
 	hint := set(x, 1, 5, nil)
 	if set(x, 2, 5, hint) != hint || hint.refs != 2 {
@@ -187,8 +187,8 @@ func TestWrongOverrideHintsAreIgnored(t *testing.T) {
 	if set(y, 3, 5, hint) == hint || set(x, 4, 6, hint) == hint {
 		t.Error("used the definition of another limit or rate")
 	}
-	tab.RemoveOverride(x, mix(1), 0)
-	tab.RemoveOverride(x, mix(2), 0)
+	tab.RemoveOverride(x, keyHash(1), 0)
+	tab.RemoveOverride(x, keyHash(2), 0)
 	if set(x, 1, 5, hint) != set(x, 2, 5, nil) {
 		t.Error("used a definition that had left the pool")
 	}

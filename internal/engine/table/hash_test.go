@@ -11,7 +11,7 @@ import (
 
 // plainSIP is SipHash-c-d as the paper has it, word by word and with the whole message
 // padded, to compare with.
-func plainSIP(c, d int, k0, k1 uint64, msg []byte) uint64 {
+func referenceSIP(c, d int, k0, k1 uint64, msg []byte) uint64 {
 	v := [4]uint64{k0 ^ 0x736f6d6570736575, k1 ^ 0x646f72616e646f6d, k0 ^ 0x6c7967656e657261, k1 ^ 0x7465646279746573}
 	rounds := func(n int) {
 		for range n {
@@ -58,7 +58,7 @@ func paperMessage(n int) string {
 }
 
 func TestPlainSIPIsThePapers(t *testing.T) {
-	if got := plainSIP(2, 4, paperK0, paperK1, []byte(paperMessage(15))); got != 0xa129ca6149be45e5 {
+	if got := referenceSIP(2, 4, paperK0, paperK1, []byte(paperMessage(15))); got != 0xa129ca6149be45e5 {
 		t.Errorf("SipHash-2-4 of the paper's message = %#x, want 0xa129ca6149be45e5", got)
 	}
 }
@@ -67,7 +67,7 @@ func TestLongHashIsSipHash13(t *testing.T) {
 	key := newSIPKey(paperK0, paperK1)
 	for n := range 300 {
 		msg := paperMessage(n)
-		if got, want := key.sum(msg), plainSIP(1, 3, paperK0, paperK1, []byte(msg)); got != want {
+		if got, want := key.sum(msg), referenceSIP(1, 3, paperK0, paperK1, []byte(msg)); got != want {
 			t.Fatalf("%d bytes: %#x, want %#x", n, got, want)
 		}
 	}
@@ -102,7 +102,7 @@ func TestShortHashIsMultiplyShift(t *testing.T) {
 // TestHashOfAnyKey: long, binary and empty keys are valid.
 func TestHashOfAnyKey(t *testing.T) {
 	tab := New(Config{})
-	l := define(t, tab, "any", def(1, hour, 1))
+	l := define(t, tab, "any", tokenBucket(1, hour, 1))
 	keys := []string{"", "a", "a\n", "\n", "{}", "{a}", "a\x00", "\x00", "\x00\x00", "ключ", strings.Repeat("x", 10_000), strings.Repeat("x", 10_001)}
 	for i, k := range keys {
 		if got := tab.Take(l, l.Hash(k), 0, 1); !got.OK {
@@ -121,7 +121,7 @@ func TestHashDependsOnSeedAndLimit(t *testing.T) {
 	for _, seed := range [][16]byte{{}, {1}, {15: 1}} {
 		tab := New(Config{Seed: seed})
 		for _, name := range []string{"a", "b", ""} {
-			l := define(t, tab, name, def(1, second, 1))
+			l := define(t, tab, name, tokenBucket(1, second, 1))
 			for _, h := range []uint64{l.Hash("key"), l.Hash(""), l.overflow} {
 				if was, ok := hashes[h]; ok {
 					t.Errorf("seed %v limit %q: hash %#x again, before %s", seed, name, h, was)
@@ -131,7 +131,7 @@ func TestHashDependsOnSeedAndLimit(t *testing.T) {
 		}
 	}
 	one, two := New(Config{Seed: [16]byte{7}}), New(Config{Seed: [16]byte{7}, MaxKeys: 10})
-	a, b := define(t, one, "a", def(1, 1, 1)), learn(t, two, ID("a"), Def{})
+	a, b := define(t, one, "a", tokenBucket(1, 1, 1)), learn(t, two, ID("a"), Def{})
 	if a.Hash("k") != b.Hash("k") || a.overflow != b.overflow {
 		t.Error("two nodes with the same seed hash a key differently")
 	}
@@ -140,7 +140,7 @@ func TestHashDependsOnSeedAndLimit(t *testing.T) {
 // TestHashFillsShardsAndGroupsEvenly guards the use of its bits: shard, home and tag.
 func TestHashFillsShardsAndGroupsEvenly(t *testing.T) {
 	tab := New(Config{})
-	l := define(t, tab, "even", def(1, second, 1))
+	l := define(t, tab, "even", tokenBucket(1, second, 1))
 	const keys, cells = 400_000, 64
 	var shards, homes, tags [cells]float64
 	buf := []byte("user:        ")

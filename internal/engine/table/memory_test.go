@@ -13,14 +13,14 @@ import (
 // shrunk to that.
 func TestBytesPerKey(t *testing.T) {
 	testkit.Sweep(t)
-	before := heap()
+	before := liveHeapBytes()
 	tab := New(Config{Record: true})
-	l := define(t, tab, "x", def(1000, hour, 1000))
+	l := define(t, tab, "x", tokenBucket(1000, hour, 1000))
 	const from, to = 500_000, 1_000_000
 	bound := func(what string) {
 		t.Helper()
 		keys := tab.Stats().Keys
-		if got := float64(heap()-before) / float64(keys); got > 96 {
+		if got := float64(liveHeapBytes()-before) / float64(keys); got > 96 {
 			t.Errorf("%s %d keys: %.1f bytes each", what, keys, got)
 		} else {
 			t.Logf("%s %d keys: %.1f bytes each", what, keys, got)
@@ -30,7 +30,7 @@ func TestBytesPerKey(t *testing.T) {
 		if i >= from && (i-from)%25_000 == 0 {
 			bound("growing,")
 		}
-		tab.Take(l, mix(i), 0, 1)
+		tab.Take(l, keyHash(i), 0, 1)
 	}
 	bound("full,")
 	if got := tab.Stats(); got.Keys != to || got.Evicted != 0 {
@@ -41,7 +41,7 @@ func TestBytesPerKey(t *testing.T) {
 	tab.Drain(false, func(*Limit, uint64, Row) {})
 	for part := range 2 {
 		for i := part * to / 4; i < (part+1)*to/4; i++ {
-			charge(tab, l, mix(i), 0, -1, 0, 0)
+			charge(tab, l, keyHash(i), 0, -1, 0, 0)
 		}
 		tab.Sweep(grace+second, len(tab.shards), nil) // one event takes 3.6 s
 		bound("swept,")
@@ -51,7 +51,7 @@ func TestBytesPerKey(t *testing.T) {
 
 // mix is a hash of i that fills shards as unevenly as a true one does, but cheaper:
 // the finalizer of splitmix64.
-func mix(i int) uint64 {
+func keyHash(i int) uint64 {
 	x := uint64(i) * 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
@@ -64,17 +64,17 @@ func TestBytes(t *testing.T) {
 		d    Def
 		keys int
 		n    int64
-	}{"none": {def(1000, hour, 1000), 0, 0}, "buckets": {def(1000, hour, 1000), 100_000, 1}, "logs": {logging(1000, hour), 3000, 1}} {
-		before := heap()
+	}{"none": {tokenBucket(1000, hour, 1000), 0, 0}, "buckets": {tokenBucket(1000, hour, 1000), 100_000, 1}, "logs": {slidingLog(1000, hour), 3000, 1}} {
+		before := liveHeapBytes()
 		tab := New(Config{Record: true, MaxKeys: 500_000})
 		l := define(t, tab, "x", c.d)
 		for i := range c.keys {
-			tab.Take(l, mix(i), int64(i), c.n)
+			tab.Take(l, keyHash(i), int64(i), c.n)
 			for j := 1; c.d.Kind == Log && j < 100; j++ {
-				tab.Take(l, mix(i), int64(i)+int64(j)*second, c.n)
+				tab.Take(l, keyHash(i), int64(i)+int64(j)*second, c.n)
 			}
 		}
-		got, want := tab.Bytes(), int64(heap()-before)
+		got, want := tab.Bytes(), int64(liveHeapBytes()-before)
 		if math.Abs(float64(got)/float64(want)-1) > 0.1 {
 			t.Errorf("%s: %d bytes, the heap says %d", name, got, want)
 		}
@@ -85,14 +85,14 @@ func TestBytes(t *testing.T) {
 // A lowered capacity bounds the memory too, even just above the size at which the shards double.
 func TestBytesAtALoweredCapacity(t *testing.T) {
 	tab := New(Config{MaxKeys: 16 * keysPerShard})
-	l := define(t, tab, "x", def(1000, hour, 1000))
+	l := define(t, tab, "x", tokenBucket(1000, hour, 1000))
 	const capacity = 16 * 310
 	tab.SetCapacity(capacity)
 	for i := range 2 * capacity {
-		tab.Take(l, mix(i), 0, 1)
+		tab.Take(l, keyHash(i), 0, 1)
 	}
 	if keys, each := tab.Stats().Keys, tab.Bytes()/capacity; keys != capacity || each > 96 {
 		t.Errorf("%d keys of %d bytes each, want %d of at most 96", keys, each, capacity)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }

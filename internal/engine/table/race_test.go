@@ -14,18 +14,18 @@ import (
 // charges and changes going on: exactly each burst is admitted, told once, and counted.
 func TestExactTotals(t *testing.T) {
 	testkit.Long(t)
-	for name, d := range kinds(500, hour) {
-		t.Run(name, func(t *testing.T) { exactTotals(t, d) })
+	for name, d := range allAlgorithms(500, hour) {
+		t.Run(name, func(t *testing.T) { testExactTotals(t, d) })
 	}
 }
 
-func exactTotals(t *testing.T, d Def) {
+func testExactTotals(t *testing.T, d Def) {
 	const burst, keys, takers, each = 500, 8, 4, 3000
 	var pokes atomic.Int64
 	tab := New(Config{Record: true, MaxKeys: 2000, Poke: func() { pokes.Add(1) }})
 	tab.SetNodes(3)
 	l := define(t, tab, "x", d)
-	other := define(t, tab, "other", def(1, second, 5))
+	other := define(t, tab, "other", tokenBucket(1, second, 5))
 	hashes := make([]uint64, keys)
 	for i := range hashes {
 		hashes[i] = l.Hash(string(rune('a' + i)))
@@ -80,7 +80,7 @@ func exactTotals(t *testing.T, d Def) {
 	}
 	urgent := false
 	background(func() { urgent = !urgent; tab.Drain(urgent, emit) })
-	mixed, i := kinds(1000, hour), 0
+	mixed, i := allAlgorithms(1000, hour), 0
 	names := slices.Sorted(maps.Keys(mixed))
 	background(func() { // another limit changes its kind all the time
 		i++
@@ -105,7 +105,7 @@ func exactTotals(t *testing.T, d Def) {
 		tab.Refund(other, other.Hash("held"), 0, 1, Row{})
 		tab.Reset(other, other.Hash("charged"), 0)
 		charge(tab, other, other.Hash("charged"), 0, 1, 0, second)
-		define(t, tab, "third", def(1, second, 5))
+		define(t, tab, "third", tokenBucket(1, second, 5))
 		tab.Lookup(l.ID()).Def()
 	})
 	work.Wait()
@@ -126,14 +126,14 @@ func exactTotals(t *testing.T, d Def) {
 	if pokes.Load() == 0 {
 		t.Error("never poked")
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // TestFullTableUnderTakers: the bound holds, and what is counted is there.
 func TestFullTableUnderTakers(t *testing.T) {
 	testkit.Long(t)
 	tab := New(Config{MaxKeys: 1000, Record: true})
-	l := define(t, tab, "x", def(10, second, 10))
+	l := define(t, tab, "x", tokenBucket(10, second, 10))
 	var wg sync.WaitGroup
 	for i := range 4 {
 		wg.Go(func() {
@@ -153,5 +153,5 @@ func TestFullTableUnderTakers(t *testing.T) {
 	if got := tab.Stats(); got.Keys != 1000 {
 		t.Errorf("%+v, want a full table", got)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }

@@ -20,15 +20,15 @@ func TestRefundOfALogIsSentByAge(t *testing.T) {
 		"expired": {50 * second, true, map[Row]int64{{Start: recent}: -2}},
 	} {
 		tab := New(Config{Record: true})
-		l := define(t, tab, "x", logging(10, c.per))
+		l := define(t, tab, "x", slidingLog(10, c.per))
 		tab.Take(l, 1, old, 3)
-		drain(tab, false)
+		flushDeltas(tab, false)
 		tab.Take(l, 1, recent, 2)
 		if c.flushed {
-			drain(tab, false)
+			flushDeltas(tab, false)
 		}
 		tab.Refund(l, 1, now, 4, Row{Start: recent + second/10})
-		if got := told(tab)[modelID{l, 1}]; !maps.Equal(got, c.want) {
+		if got := flushByKey(tab)[limitKey{l, 1}]; !maps.Equal(got, c.want) {
 			t.Errorf("%s: sent %v, want %v", name, got, c.want)
 		}
 	}
@@ -46,7 +46,7 @@ func TestRefundTime(t *testing.T) {
 		{50, 9000, 5400},
 		{9, 2000, 2000}, // the earlier event has expired
 	} {
-		v := newVersion(logging(10, c.perSeconds*second), 0, false)
+		v := newVersion(slidingLog(10, c.perSeconds*second), 0, false)
 		if got := v.refundTime(log, 10*second, c.at*1e6); got != c.want*1e6 {
 			t.Errorf("%+v: got %d ns", c, got)
 		}
@@ -54,7 +54,7 @@ func TestRefundTime(t *testing.T) {
 }
 
 func TestOrderOfRefundedLogEvents(t *testing.T) {
-	v := newVersion(logging(10, hour), 0, false)
+	v := newVersion(slidingLog(10, hour), 0, false)
 	order := []int64{100_000, 99_800, 99_500, 100_200, 100_500, 99_499, 100_501} // ms
 	for n := range len(order) + 1 {
 		log := logOf(99_499, 1, 99_500, 1, 99_800, 1, 100_000, 1, 100_200, 1, 100_500, 1, 100_501, 1)
@@ -87,14 +87,14 @@ func TestRefundOfTwoTakes(t *testing.T) {
 		"short log":   {20 * second, true, map[Row]int64{{Start: 100 * second}: -4}},
 	} {
 		tab := New(Config{Record: true})
-		l := define(t, tab, "x", logging(10, c.per))
+		l := define(t, tab, "x", slidingLog(10, c.per))
 		tab.Take(l, 1, 90*second, 3)
 		tab.Take(l, 1, 100*second, 2)
 		if c.flushed {
-			drain(tab, false)
+			flushDeltas(tab, false)
 		}
 		tab.Refund(l, 1, 101*second, 4, Row{Start: 100 * second})
-		if got := told(tab)[modelID{l, 1}]; !maps.Equal(got, c.want) {
+		if got := flushByKey(tab)[limitKey{l, 1}]; !maps.Equal(got, c.want) {
 			t.Errorf("%s: sent %v, want %v", name, got, c.want)
 		}
 	}

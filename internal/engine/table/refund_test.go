@@ -10,21 +10,21 @@ import (
 // TestRefund: exactly what was taken comes back, though others took meanwhile;
 // and never more than is used.
 func TestRefund(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: true})
 			l := define(t, tab, name, d)
 			mark := tab.Mark(l, 100*second)
 			tab.Take(l, 7, 100*second, 4)
 			tab.Take(l, 7, 100*second, 3)
-			tab.Drain(false, noNews)
+			tab.Drain(false, discardDelta)
 			if got := tab.Refund(l, 7, 100*second, 4, mark); got != 4 {
 				t.Errorf("refunded %d, want 4", got)
 			}
 			if got := tab.Peek(l, 7, 100*second, 0).Remaining; got != 7 {
 				t.Errorf("%d remain, want 7", got)
 			}
-			if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, map[Row]int64{mark: -4}) {
+			if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{mark: -4}) {
 				t.Errorf("told %v, want 4 events back at %v", got, mark)
 			}
 			if got := tab.Refund(l, 7, 100*second, 1000, mark); got != 3 {
@@ -38,26 +38,26 @@ func TestRefund(t *testing.T) {
 					t.Errorf("refunded %d of %d of a full key", got, n)
 				}
 			}
-			if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, map[Row]int64{mark: -3}) {
+			if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{mark: -3}) {
 				t.Errorf("told %v, want 3 events back", got)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		})
 	}
 }
 
 // TestRefundBeforeDrain: what was taken and given back between two drains is not told.
 func TestRefundBeforeDrain(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		mark := tab.Mark(l, 100*second)
 		tab.Take(l, 7, 100*second, 4)
 		tab.Refund(l, 7, 100*second, 4, mark)
-		if got := told(tab); len(got) != 0 {
+		if got := flushByKey(tab); len(got) != 0 {
 			t.Errorf("%s: told %v, want nothing", name, got)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -68,18 +68,18 @@ func TestRefundByMark(t *testing.T) {
 		def  Def
 		back []back // of 6 events taken at 105 s, 4 of them
 	}{
-		"bucket": {def(10, 10*second, 10), []back{{105, 4, 8}, {109, 2, 10}, {125, 0, 10}}},
+		"bucket": {tokenBucket(10, 10*second, 10), []back{{105, 4, 8}, {109, 2, 10}, {125, 0, 10}}},
 		"fixed":  {fixed(10, 10*second), []back{{105, 4, 8}, {109, 4, 8}, {110, 0, 10}}},
 		// of what is left of a window that slides out of view, all comes back
 		"sliding": {sliding(10, 10*second), []back{{105, 4, 8}, {115, 4, 9}, {120, 0, 10}}},
-		"log":     {logging(10, 10*second), []back{{105, 4, 8}, {114, 4, 8}, {115, 0, 10}}},
+		"log":     {slidingLog(10, 10*second), []back{{105, 4, 8}, {114, 4, 8}, {115, 0, 10}}},
 	} {
 		for _, b := range c.back {
 			tab := New(Config{Record: true})
 			l := define(t, tab, name, c.def)
 			tab.Take(l, 7, 105*second, 6)
 			mark := tab.Mark(l, 105*second)
-			tab.Drain(false, noNews)
+			tab.Drain(false, discardDelta)
 			if got := tab.Refund(l, 7, b.now*second, 4, mark); got != b.given {
 				t.Errorf("%s at %d s: refunded %d, want %d", name, b.now, got, b.given)
 			}
@@ -87,13 +87,13 @@ func TestRefundByMark(t *testing.T) {
 				t.Errorf("%s at %d s: %d remain, want %d", name, b.now, got, b.left)
 			}
 			sum := int64(0)
-			for _, n := range told(tab)[modelID{l, 7}] {
+			for _, n := range flushByKey(tab)[limitKey{l, 7}] {
 				sum += n
 			}
 			if sum != -b.given {
 				t.Errorf("%s at %d s: told of %d events, want %d", name, b.now, sum, -b.given)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		}
 	}
 }
@@ -101,14 +101,14 @@ func TestRefundByMark(t *testing.T) {
 // In a log, the refund of takes that were already sent is a delta of its own, dated like those takes.
 func TestRefundOfSentAndUnsent(t *testing.T) {
 	tab := New(Config{Record: true})
-	l := define(t, tab, "x", logging(10, 10*second))
+	l := define(t, tab, "x", slidingLog(10, 10*second))
 	tab.Take(l, 7, 101*second, 3)
-	tab.Drain(false, noNews)
+	tab.Drain(false, discardDelta)
 	tab.Take(l, 7, 105*second, 4)
 	tab.Refund(l, 7, 106*second, 2, Row{Start: 101 * second})
 	tab.Refund(l, 7, 106*second, 1, Row{Start: 105 * second})
 	want := map[Row]int64{{Start: 101 * second}: -2, {Start: 105 * second}: 3}
-	if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, want) {
+	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
 		t.Errorf("told %v, want %v", got, want)
 	}
 }
@@ -124,7 +124,7 @@ func TestRefundBeforeItsTake(t *testing.T) {
 	if got := tab.Take(l, 7, 5*second, 5); !got.OK || got.Remaining != 8 {
 		t.Errorf("a take of 5: %+v, want 8 remaining", got)
 	}
-	if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 0, 10 * second}: 5}) {
+	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 0, 10 * second}: 5}) {
 		t.Errorf("flushed %v, want 5 events", got)
 	}
 	tab.Charge(l, 7, 5*second, Row{3, 0, 10 * second}, 0)
@@ -134,12 +134,12 @@ func TestRefundBeforeItsTake(t *testing.T) {
 }
 
 func TestReset(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: true})
 			l := define(t, tab, name, d)
 			tab.Take(l, 7, 108*second, 5)
-			tab.Drain(false, noNews)
+			tab.Drain(false, discardDelta)
 			tab.Take(l, 7, 108*second, 1)
 			tab.Charge(l, 7, 108*second, Row{Start: 108 * second, N: 7}, hour) // in debt
 			if got := tab.Reset(l, 7, 108*second); got != 13 {
@@ -149,13 +149,13 @@ func TestReset(t *testing.T) {
 				t.Errorf("then %+v, want a full key", got)
 			}
 			sum := int64(0)
-			for _, n := range told(tab)[modelID{l, 7}] {
+			for _, n := range flushByKey(tab)[limitKey{l, 7}] {
 				sum += n
 			}
 			if sum != -12 {
 				t.Errorf("told of %d events, want 1 − 13", sum)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 			tab.Sweep(hour, 1<<20, nil)
 			if got := tab.Stats().Keys; got != 0 {
 				t.Errorf("%d keys after a sweep, want none", got)
@@ -170,12 +170,12 @@ func TestResetOfTwoWindows(t *testing.T) {
 	l := define(t, tab, "x", sliding(10, 10*second))
 	tab.Take(l, 7, 108*second, 8)
 	tab.Take(l, 7, 115*second, 3)
-	tab.Drain(false, noNews)
+	tab.Drain(false, discardDelta)
 	if got := tab.Reset(l, 7, 115*second); got != 7 {
 		t.Errorf("reset %d, want 4 + 3", got)
 	}
 	want := map[Row]int64{{0, 100 * second, 10 * second}: -8, {0, 110 * second, 10 * second}: -3}
-	if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, want) {
+	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
 		t.Errorf("told %v, want %v", got, want)
 	}
 }
@@ -196,7 +196,7 @@ func TestRefundsDoNotReach(t *testing.T) {
 
 // TestHold: what is held counts here, and is not told; what a take settles still is.
 func TestHold(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		if got := tab.Hold(l, 7, 5*second, 4); !got.OK || got.Remaining != 6 {
@@ -205,26 +205,26 @@ func TestHold(t *testing.T) {
 		if got := tab.Hold(l, 7, 5*second, 7); got.OK || got.RetryAfter < 1 {
 			t.Errorf("%s: %+v, want a refusal", name, got)
 		}
-		if got := told(tab); len(got) > 0 {
+		if got := flushByKey(tab); len(got) > 0 {
 			t.Errorf("%s: told %v, want nothing", name, got)
 		}
 		if allowed, denied := l.Counts(); allowed != 4 || denied != 7 {
 			t.Errorf("%s: %d allowed, %d denied, want 4 and 7", name, allowed, denied)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", fixed(10, 10*second))
 	tab.Charge(l, 7, 0, Row{-3, 0, 10 * second}, 0)
 	tab.Hold(l, 7, 0, 4)
-	if got := told(tab)[modelID{l, 7}]; len(got) > 0 {
+	if got := flushByKey(tab)[limitKey{l, 7}]; len(got) > 0 {
 		t.Errorf("flushed %v for a hold on a negative count, want nothing", got)
 	}
 }
 
 func TestBorrow(t *testing.T) {
 	tab := New(Config{Record: true})
-	l := define(t, tab, "x", def(1, second, 2))
+	l := define(t, tab, "x", tokenBucket(1, second, 2))
 	for i, want := range []int64{0, 0, 1, 2, 3} {
 		if wait, ok := tab.Borrow(l, 7, 10*second, 1); !ok || wait != want*second {
 			t.Errorf("%d: wait %d, %v, want %d s", i, wait, ok, want)
@@ -242,7 +242,7 @@ func TestBorrow(t *testing.T) {
 	if got := tab.Refund(l, 7, 10*second, 2, Row{}); got != 2 {
 		t.Errorf("refunded %d, want 2", got)
 	}
-	if got := told(tab)[modelID{l, 7}]; len(got) != 1 || got[Row{Start: 10 * second}] != 5 {
+	if got := flushByKey(tab)[limitKey{l, 7}]; len(got) != 1 || got[Row{Start: 10 * second}] != 5 {
 		t.Errorf("told %v, want 5 events from 10 s", got)
 	}
 	for n := 0; ; n++ { // as far ahead as it goes
@@ -257,41 +257,41 @@ func TestBorrow(t *testing.T) {
 	if got := tab.Take(l, 7, 10*second, 1); got.OK {
 		t.Error("admitted after all that")
 	}
-	for name, d := range kinds(10, second) {
+	for name, d := range allAlgorithms(10, second) {
 		if _, ok := tab.Borrow(define(t, tab, name, d), 7, 0, 1); ok != (d.Kind == Bucket) {
 			t.Errorf("%s: borrowed: %v", name, ok)
 		}
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // TestLogsGoWithTheirEntries: no log outlives its entry.
 func TestLogsGoWithTheirEntries(t *testing.T) {
 	tab := New(Config{MaxKeys: 1000})
-	l := define(t, tab, "x", logging(5, second))
+	l := define(t, tab, "x", slidingLog(5, second))
 	for i := range 1000 {
-		tab.Take(l, mix(i), 0, 1)
+		tab.Take(l, keyHash(i), 0, 1)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 	for i := range 10 {
-		tab.Take(l, mix(i), 20*second, 1)
+		tab.Take(l, keyHash(i), 20*second, 1)
 	}
 	tab.Sweep(20*second, 1, nil)
 	if got := len(tab.shards[0].side.logs.logs); got != 10 {
 		t.Errorf("%d places for logs, want 10", got)
 	}
 	for i := range 10 {
-		if got := tab.Peek(l, mix(i), 20*second, 0).Remaining; got != 4 {
+		if got := tab.Peek(l, keyHash(i), 20*second, 0).Remaining; got != 4 {
 			t.Errorf("key %d: %d remain, want 4", i, got)
 		}
 	}
 	define(t, tab, "x", fixed(5, 10*second)) // what is converted needs no log
 	for i := range 10 {
-		if got := tab.Peek(l, mix(i), 20*second, 0).Remaining; got != 4 {
+		if got := tab.Peek(l, keyHash(i), 20*second, 0).Remaining; got != 4 {
 			t.Errorf("key %d: %d remain, want 4", i, got)
 		}
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 	if free := tab.shards[0].side.logs.free; len(free) != 10 {
 		t.Errorf("%d free places, want 10", len(free))
 	}
@@ -328,7 +328,7 @@ func TestDropCredit(t *testing.T) {
 }
 
 func TestExpiredTakeRefundsNoLaterEvents(t *testing.T) {
-	for _, d := range []Def{fixed(10, 10*second), sliding(10, 10*second), logging(10, 10*second)} {
+	for _, d := range []Def{fixed(10, 10*second), sliding(10, 10*second), slidingLog(10, 10*second)} {
 		k := newOneKey(t, d)
 		mark := k.l.MarkFor(1, 0)
 		k.take(4)
@@ -363,12 +363,12 @@ func TestResetIsRemembered(t *testing.T) {
 }
 
 func TestRefundOfAVeryLargeDebt(t *testing.T) {
-	small := def(1, hour, 2)
+	small := tokenBucket(1, hour, 2)
 	t.Run("left by a larger plan", func(t *testing.T) {
 		k := newOneKey(t, small)
-		k.override(def(1, hour, 1000))
+		k.override(tokenBucket(1, hour, 1000))
 		k.charge(4000)
-		k.remove()
+		k.removeOverride()
 		k.tab.Refund(k.l, 1, 0, 1, Row{})
 		k.wantUsage(3001, small)
 	})
@@ -394,12 +394,12 @@ func TestRefundKeepsCredit(t *testing.T) {
 }
 
 func TestRefundOfALocalLimitIsNotSent(t *testing.T) {
-	for name, d := range kinds(10, hour) {
+	for name, d := range allAlgorithms(10, hour) {
 		d.Shared = false
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		tab.Take(l, 1, 0, 5)
-		if n, sent := tab.Refund(l, 1, 0, 2, tab.Mark(l, 0)), told(tab); n != 2 || len(sent) > 0 {
+		if n, sent := tab.Refund(l, 1, 0, 2, tab.Mark(l, 0)), flushByKey(tab); n != 2 || len(sent) > 0 {
 			t.Errorf("%s: refunded %d and sent %v", name, n, sent)
 		}
 	}

@@ -40,7 +40,7 @@ func TestCharge(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: true})
-			l := define(t, tab, "x", def(1, second, 10))
+			l := define(t, tab, "x", tokenBucket(1, second, 10))
 			for _, k := range c.charges {
 				charge(tab, l, 7, k.now, k.n, k.start, k.debt)
 			}
@@ -51,10 +51,10 @@ func TestCharge(t *testing.T) {
 			if got := tab.Stats().Forgiven; got != c.forgave && !(c.forgave < 0 && got > 0) {
 				t.Errorf("forgiven %d, want %d", got, c.forgave)
 			}
-			if all, _, _ := drain(tab, false); len(all) > 0 {
+			if all, _, _ := flushDeltas(tab, false); len(all) > 0 {
 				t.Errorf("a charge is not news: %v", all)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		})
 	}
 }
@@ -70,7 +70,7 @@ func TestChargeOfLimitsWithoutEntries(t *testing.T) {
 	if got := tab.Stats().Keys; got != 0 {
 		t.Errorf("%d keys, want none", got)
 	}
-	if all, _, _ := drain(tab, false); len(all) > 0 {
+	if all, _, _ := flushDeltas(tab, false); len(all) > 0 {
 		t.Errorf("news of %v, want none", all)
 	}
 }
@@ -79,15 +79,15 @@ func TestChargeOfLimitsWithoutEntries(t *testing.T) {
 // know is kept, and right when the limit appears.
 func TestChargeBeforeDefinition(t *testing.T) {
 	for name, c := range map[string]struct {
-		charges []news
+		charges []delta
 		want    Result // of a peek for 1 at 10 s
 	}{
-		"one":       {[]news{{n: 4, start: 10 * second}}, Result{true, 6, 0, 4 * second}},
-		"two":       {[]news{{n: 4, start: 10 * second}, {n: 3, start: 9 * second}}, Result{true, 3, 0, 7 * second}},
-		"refund":    {[]news{{n: 4, start: 10 * second}, {n: -3, start: 9 * second}}, Result{true, 9, 0, second}},
-		"long over": {[]news{{n: 4, start: 3 * second}}, Result{true, 10, 0, 0}},
+		"one":       {[]delta{{n: 4, start: 10 * second}}, Result{true, 6, 0, 4 * second}},
+		"two":       {[]delta{{n: 4, start: 10 * second}, {n: 3, start: 9 * second}}, Result{true, 3, 0, 7 * second}},
+		"refund":    {[]delta{{n: 4, start: 10 * second}, {n: -3, start: 9 * second}}, Result{true, 9, 0, second}},
+		"long over": {[]delta{{n: 4, start: 3 * second}}, Result{true, 10, 0, 0}},
 		// what is unknown never locks a key out for longer than one burst
-		"many": {[]news{{n: 4000, start: 10 * second}}, Result{false, 0, 11 * second, 20 * second}},
+		"many": {[]delta{{n: 4000, start: 10 * second}}, Result{false, 0, 11 * second, 20 * second}},
 	} {
 		for _, way := range []string{"define", "learn"} {
 			t.Run(name+" "+way, func(t *testing.T) {
@@ -102,7 +102,7 @@ func TestChargeBeforeDefinition(t *testing.T) {
 				if got := tab.Take(l, 7, 10*second, 1); got.OK || got.RetryAfter != bucket.Never {
 					t.Errorf("take of an unknown limit: %+v", got)
 				}
-				d := def(1, second, 10)
+				d := tokenBucket(1, second, 10)
 				if way == "define" {
 					if got := define(t, tab, "later", d); got != l {
 						t.Error("defined, the limit has another handle")
@@ -118,7 +118,7 @@ func TestChargeBeforeDefinition(t *testing.T) {
 				if got := tab.Peek(l, 7, 10*second, 1); got.Remaining != min(c.want.Remaining, 9) && got != c.want {
 					t.Errorf("converted: %+v, want %+v", got, c.want)
 				}
-				check(t, tab)
+				checkInvariants(t, tab)
 			})
 		}
 	}
@@ -133,8 +133,8 @@ func TestSweepSettlesTheUnknown(t *testing.T) {
 		{Def{}, 50},
 		{Def{Kind: Unlimited}, 0},
 		{Def{Kind: Blocked}, 0},
-		{def(1, hour, 10), 50},
-		{def(1, second, 10), 0},
+		{tokenBucket(1, hour, 10), 50},
+		{tokenBucket(1, second, 10), 0},
 	} {
 		tab := New(Config{MaxKeys: 1000})
 		l := learn(t, tab, 9, Def{})
@@ -146,7 +146,7 @@ func TestSweepSettlesTheUnknown(t *testing.T) {
 		if got := tab.Stats().Keys; got != c.keys {
 			t.Errorf("%v: %d keys left, want %d", c.def.Kind, got, c.keys)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -159,12 +159,12 @@ func TestChargeAnything(t *testing.T) {
 	for round := range 50 {
 		tab := New(Config{Record: true, MaxKeys: 100})
 		limits := []*Limit{}
-		for name, d := range kinds(7, 13*second) {
+		for name, d := range allAlgorithms(7, 13*second) {
 			limits = append(limits, define(t, tab, name, d), learn(t, tab, ID("later"+name), Def{}))
 		}
 		for range 200 {
 			tab.SetWall(number())
-			now, l, hash := rnd.Int64N(1000*second), limits[rnd.IntN(len(limits))], mix(rnd.IntN(150))
+			now, l, hash := rnd.Int64N(1000*second), limits[rnd.IntN(len(limits))], keyHash(rnd.IntN(150))
 			tab.Charge(l, hash, now, Row{number(), number(), number()}, number())
 			tab.Refund(l, hash, now, number(), Row{0, number(), number()})
 			if rnd.IntN(20) == 0 {
@@ -172,17 +172,17 @@ func TestChargeAnything(t *testing.T) {
 			}
 		}
 		tab.SetWall(int64(round) * second)
-		for name, d := range kinds(7, 13*second) {
+		for name, d := range allAlgorithms(7, 13*second) {
 			learn(t, tab, ID("later"+name), d)
 		}
 		for i := range 150 {
 			for _, l := range limits {
-				if got := tab.Take(l, mix(i), 1000*second, 1); got.Remaining < 0 || got.Remaining > 7 || got.OK == (got.RetryAfter > 0) {
+				if got := tab.Take(l, keyHash(i), 1000*second, 1); got.Remaining < 0 || got.Remaining > 7 || got.OK == (got.RetryAfter > 0) {
 					t.Fatalf("round %d: %+v", round, got)
 				}
 			}
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 

@@ -10,33 +10,33 @@ import (
 
 func TestDrain(t *testing.T) {
 	tab := New(Config{Record: true})
-	l := define(t, tab, "x", def(1, second, 100))
+	l := define(t, tab, "x", tokenBucket(1, second, 100))
 	local := define(t, tab, "local", Def{Kind: Bucket, Bucket: l.Def().Bucket})
 	tab.Take(l, 7, 3*second, 1)
 	tab.Take(l, 8, 4*second, 1)
 	tab.Take(l, 8, 4*second, 100) // refused
 	tab.Take(local, 9, 4*second, 1)
 	tab.Take(l, 7, 5*second, 2)
-	all, since, any := drain(tab, false)
-	want := []news{{l, 7, 3, 4 * second}, {l, 8, 1, 4 * second}} // 7 was full again at 4 s
+	all, since, any := flushDeltas(tab, false)
+	want := []delta{{l, 7, 3, 4 * second}, {l, 8, 1, 4 * second}} // 7 was full again at 4 s
 	if !any || since != math.MaxInt64 || len(all) != 2 || all[0] != want[0] && all[1] != want[0] || all[0] != want[1] && all[1] != want[1] {
 		t.Errorf("drained %v, since %d, any %v, want %v", all, since, any, want)
 	}
-	check(t, tab)
-	if all, since, any := drain(tab, false); any || since != math.MaxInt64 || len(all) > 0 {
+	checkInvariants(t, tab)
+	if all, since, any := flushDeltas(tab, false); any || since != math.MaxInt64 || len(all) > 0 {
 		t.Errorf("drained again %v, since %d, any %v", all, since, any)
 	}
 	tab.Take(l, 7, 200*second, 1)
-	if all, _, _ := drain(tab, false); len(all) != 1 || all[0] != (news{l, 7, 1, 200 * second}) {
+	if all, _, _ := flushDeltas(tab, false); len(all) != 1 || all[0] != (delta{l, 7, 1, 200 * second}) {
 		t.Errorf("then %v, want 1 event from 200 s", all)
 	}
 }
 
 func TestWithoutRecord(t *testing.T) {
 	tab := New(Config{})
-	l := define(t, tab, "x", def(1, second, 100))
+	l := define(t, tab, "x", tokenBucket(1, second, 100))
 	tab.Take(l, 7, 0, 50)
-	if all, _, any := drain(tab, false); any {
+	if all, _, any := flushDeltas(tab, false); any {
 		t.Errorf("drained %v", all)
 	}
 }
@@ -65,25 +65,25 @@ func TestUrgency(t *testing.T) {
 		pokes := 0
 		tab := New(Config{Record: true, Poke: func() { pokes++ }})
 		tab.SetNodes(c.nodes)
-		l := define(t, tab, "x", def(100, 60*second, 100))
+		l := define(t, tab, "x", tokenBucket(100, 60*second, 100))
 		const at = second / 10 // no event refills by 2*at
 		tab.Take(l, 7, at, c.taken)
 		charge(tab, l, 7, 2*at, c.charge, 2*at, hour)
-		all, since, any := drain(tab, true)
+		all, since, any := flushDeltas(tab, true)
 		if any != c.urgent || (pokes == 1) != c.urgent || pokes > 1 {
 			t.Errorf("%+v: urgent %v, %d pokes", c, any, pokes)
 		}
 		if any && (len(all) != 1 || all[0].n != c.taken || since != at && since != 2*at) {
 			t.Errorf("%+v: drained %v since %d", c, all, since)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 func TestPokesOncePerDrain(t *testing.T) {
 	pokes := 0
 	tab := New(Config{Record: true, Poke: func() { pokes++ }})
-	l := define(t, tab, "x", def(1, hour, 10))
+	l := define(t, tab, "x", tokenBucket(1, hour, 10))
 	for i := range uint64(10) {
 		tab.Take(l, i<<40|i, int64(100+i), 9)
 		tab.Take(l, i<<40|i, int64(100+i), 1)
@@ -92,7 +92,7 @@ func TestPokesOncePerDrain(t *testing.T) {
 		t.Errorf("%d pokes of ten urgent entries, want 1", pokes)
 	}
 	tab.Take(l, 1<<63, 90, 1) // not urgent
-	all, since, _ := drain(tab, true)
+	all, since, _ := flushDeltas(tab, true)
 	if len(all) != 10 || since != 100 {
 		t.Errorf("drained %d entries since %d, want 10 since 100", len(all), since)
 	}
@@ -101,11 +101,11 @@ func TestPokesOncePerDrain(t *testing.T) {
 		t.Errorf("%d pokes after the drain, want 2", pokes)
 	}
 	tab.Take(l, 1<<62, 400, 9)
-	all, since, _ = drain(tab, false)
+	all, since, _ = flushDeltas(tab, false)
 	if len(all) != 2 || since != 300 {
 		t.Errorf("drained %v since %d, want two entries since 300", all, since)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // TestDrainIsWhatWasTaken: over many takes and drains of either kind, the sum of what
@@ -116,7 +116,7 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 5))
 		tab := New(Config{Record: true, MaxKeys: 3000})
 		tab.SetNodes(3)
-		limits := []*Limit{define(t, tab, "a", def(10, second, 20)), define(t, tab, "b", def(7, hour, 50))}
+		limits := []*Limit{define(t, tab, "a", tokenBucket(10, second, 20)), define(t, tab, "b", tokenBucket(7, hour, 50))}
 		type id struct {
 			l    *Limit
 			hash uint64
@@ -153,7 +153,7 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 			case 5:
 				tab.SetNodes(1 + rnd.IntN(5))
 			case 6:
-				check(t, tab)
+				checkInvariants(t, tab)
 			}
 		}
 		tab.Drain(false, emit)
@@ -165,22 +165,22 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 		if len(told) != len(taken) {
 			t.Errorf("seed %d: told of %d keys, taken of %d", seed, len(told), len(taken))
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 // TestUrgencyOfOtherKinds: windows and logs, charges and refunds, go by the same rule.
 func TestUrgencyOfOtherKinds(t *testing.T) {
-	for name, d := range kinds(100, 60*second) {
+	for name, d := range allAlgorithms(100, 60*second) {
 		tab := New(Config{Record: true})
 		tab.SetNodes(5)
 		l := define(t, tab, name, d)
 		urgent := func(what string, want bool) {
 			t.Helper()
-			if _, _, got := drain(tab, true); got != want {
+			if _, _, got := flushDeltas(tab, true); got != want {
 				t.Errorf("%s, %s: urgent %v, want %v", name, what, got, want)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		}
 		mark := tab.Mark(l, second)
 		tab.Take(l, 7, second, 8)
@@ -199,7 +199,7 @@ func TestUrgencyOfOtherKinds(t *testing.T) {
 		if name != "log" { // whose refunds go with the next drain of everything
 			urgent("-10 of 12/10", true)
 		}
-		if got := told(tab); name == "log" && len(got) != 1 || name != "log" && len(got) != 0 {
+		if got := flushByKey(tab); name == "log" && len(got) != 1 || name != "log" && len(got) != 0 {
 			t.Errorf("%s: then told %v", name, got)
 		}
 	}

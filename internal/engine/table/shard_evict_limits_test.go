@@ -31,7 +31,7 @@ func TestHolderYields(t *testing.T) {
 
 func TestExceedsShare(t *testing.T) {
 	tab := New(Config{})
-	short, long := define(t, tab, "short", def(1, second, 1)).index, define(t, tab, "long", fixed(1, hour)).index
+	short, long := define(t, tab, "short", tokenBucket(1, second, 1)).index, define(t, tab, "long", fixed(1, hour)).index
 	of := func(limit uint32, keys int32, misfits int64) share {
 		return share{limit: limit, keys: keys, misfits: misfits}
 	}
@@ -57,7 +57,7 @@ func TestExceedsShare(t *testing.T) {
 // Misfits count for as long as their usage, and for at least a minute.
 func TestMisfitsExpire(t *testing.T) {
 	for per, until := range map[int64]int64{second: 60 * second, hour: hour} {
-		tab, l := fullTable(t, 7, false, 1, logging(10, per))
+		tab, l := fullTable(t, 7, false, 1, slidingLog(10, per))
 		tab.Take(l, 100, 0, 1)
 		s := tab.shard(100)
 		if got := s.sharesAt(until).of(l.index); got.misfits != 1 || got.keys != 7 {
@@ -72,8 +72,8 @@ func TestMisfitsExpire(t *testing.T) {
 // Only a limit with more than its share loses exhausted keys.
 func TestExhaustedKeysYieldOnlyAnExcess(t *testing.T) {
 	for per, evicted := range map[int64]bool{second: false, 2 * hour: true} {
-		tab, l := fullTable(t, 20, false, 1, def(1, hour, 1))
-		tab.Take(define(t, tab, "claimant", def(1, per, 1)), 100, 0, 1)
+		tab, l := fullTable(t, 20, false, 1, tokenBucket(1, hour, 1))
+		tab.Take(define(t, tab, "claimant", tokenBucket(1, per, 1)), 100, 0, 1)
 		if got := l.Displaced() != 0; got != evicted {
 			t.Errorf("claimant per %d ns: evicted is %v", per, got)
 		}
@@ -83,12 +83,12 @@ func TestExhaustedKeysYieldOnlyAnExcess(t *testing.T) {
 // takeKeys takes n events at time 0 of each key in [from, to).
 func takeKeys(tab *Table, l *Limit, from, to int, n int64) {
 	for key := from; key < to; key++ {
-		tab.Take(l, mix(key), 0, n)
+		tab.Take(l, keyHash(key), 0, n)
 	}
 }
 
 // keysOf returns the number of l's entries, excluding its overflow entry.
-func keysOf(l *Limit) (n int) {
+func countKeys(l *Limit) (n int) {
 	l.table.Keys(0, math.MaxUint64, func(other *Limit, hash uint64) {
 		if other == l && !l.IsOverflow(hash) {
 			n++
@@ -103,7 +103,7 @@ func TestNewLimitClaimsItsMinimumShare(t *testing.T) {
 		quota, l := define(t, tab, "quota", slowRate), define(t, tab, "new", fastRate)
 		takeKeys(tab, quota, 0, size, 5)
 		takeKeys(tab, l, 0, 8, 1)
-		if got := keysOf(l); got != want || tab.Stats().Overflowed != 0 {
+		if got := countKeys(l); got != want || tab.Stats().Overflowed != 0 {
 			t.Errorf("table of %d: the new limit has %d keys, want %d: %+v", size, got, want, tab.Stats())
 		}
 	}
@@ -119,7 +119,7 @@ func TestLargestExcessYieldsFirst(t *testing.T) {
 		}
 		takeKeys(tab, define(t, tab, "quota", slowRate), 0, 10, 1)
 		for i, l := range holders {
-			if got := keysOf(l); got != min(sizes[i], 40) {
+			if got := countKeys(l); got != min(sizes[i], 40) {
 				t.Errorf("%v: the limit with %d keys has %d left", sizes, sizes[i], got)
 			}
 		}
@@ -127,7 +127,7 @@ func TestLargestExcessYieldsFirst(t *testing.T) {
 }
 
 func TestSharesFollowTheEntries(t *testing.T) {
-	tab, l := fullTable(t, 7, false, 10, def(1, second, 10))
+	tab, l := fullTable(t, 7, false, 10, tokenBucket(1, second, 10))
 	tab.Take(l, 100, 0, 1) // creates the overflow entry
 	s := tab.shard(100)
 	if got := s.sharesAt(0).of(l.index).keys; got != 7 {
@@ -135,7 +135,7 @@ func TestSharesFollowTheEntries(t *testing.T) {
 	}
 	quota := define(t, tab, "quota", slowRate)
 	for key := range 8 { // the first 7 replace idle entries
-		tab.Take(quota, mix(key), 20*second, 1)
+		tab.Take(quota, keyHash(key), 20*second, 1)
 	}
 	if got := s.sharesAt(20 * second); len(got) != 1 || got[0].keys != 7 || got[0].misfits != 1 {
 		t.Errorf("got %+v, want only the quota, with 7 keys and 1 misfit", got)
@@ -163,7 +163,7 @@ func TestScannedLimitGivesUpOneOffKeys(t *testing.T) {
 			takeKeys(tab, large, 95, 96, c.largeUsed)
 		}
 		takeKeys(tab, small, 5, 5+c.newKeys, c.smallUsed)
-		if got := keysOf(small) - 5; got != c.gained {
+		if got := countKeys(small) - 5; got != c.gained {
 			t.Errorf("%s: the small limit gained %d entries, want %d", name, got, c.gained)
 		}
 	}
@@ -180,7 +180,7 @@ func TestEqualLimitKeepsItsOneOffKeys(t *testing.T) {
 		takeKeys(tab, l, 0, 7, 4)
 		takeKeys(tab, scanned, 7, 8, 1)
 		takeKeys(tab, l, 7, 8, 5)
-		if got := keysOf(scanned); got != 7 {
+		if got := countKeys(scanned); got != 7 {
 			t.Errorf("%d keys are left, want 7", got)
 		}
 	}

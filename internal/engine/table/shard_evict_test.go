@@ -22,7 +22,7 @@ func fullTable(t *testing.T, n int, record bool, taken int64, d Def) (*Table, *L
 }
 
 func TestFreshKeyTakesTheLeast(t *testing.T) {
-	tab, l := fullTable(t, 7, false, 5, def(1, second, 10))
+	tab, l := fullTable(t, 7, false, 5, tokenBucket(1, second, 10))
 	charge(tab, l, 3, 0, -2, 0, 0) // carries least
 	tab.Take(l, 4, 0, 2)
 	if got := tab.Take(l, 100, 0, 1); !got.OK || got.Remaining != 9 {
@@ -36,11 +36,11 @@ func TestFreshKeyTakesTheLeast(t *testing.T) {
 	if got := tab.Stats(); got.Evicted != 1 || got.Overflowed != 0 || got.Keys != 7 {
 		t.Errorf("%+v, want one evicted", got)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 func TestFreshKeyTakesTheResting(t *testing.T) {
-	tab, l := fullTable(t, 7, false, 5, def(1, second, 10))
+	tab, l := fullTable(t, 7, false, 5, tokenBucket(1, second, 10))
 	charge(tab, l, 5, 0, -4, 0, 0)
 	if got := tab.Take(l, 100, 2*second, 1); !got.OK {
 		t.Errorf("the fresh key: %+v", got)
@@ -68,7 +68,7 @@ func TestNoVictim(t *testing.T) {
 		"unsent":       {true, 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tab, l := fullTable(t, 14, c.record, c.taken, def(1, second, 10))
+			tab, l := fullTable(t, 14, c.record, c.taken, tokenBucket(1, second, 10))
 			for hash := uint64(1); hash <= 14; hash++ {
 				charge(tab, l, hash, 0, c.charge, 0, hour)
 			}
@@ -94,12 +94,12 @@ func TestNoVictim(t *testing.T) {
 					t.Errorf("key %d: %d remain, want %d", hash, got, want)
 				}
 			}
-			drain(tab, false)
+			flushDeltas(tab, false)
 			if got := tab.Take(l, 300, 100*second, 1); !got.OK || got.Remaining != 9 {
 				t.Errorf("later, with room: %+v", got)
 			}
-			check(t, tab)
-			drain(tab, false)
+			checkInvariants(t, tab)
+			flushDeltas(tab, false)
 			tab.Sweep(1000*second, 1, nil)
 			if tab.shards[0].used != 0 {
 				t.Errorf("%d entries after a sweep, want none", tab.shards[0].used)
@@ -110,13 +110,13 @@ func TestNoVictim(t *testing.T) {
 
 // Takes on the overflow entry are replicated like others, under the same hash on every node.
 func TestOverflowIsShared(t *testing.T) {
-	tab, l := fullTable(t, 14, true, 1, def(1, second, 10))
+	tab, l := fullTable(t, 14, true, 1, tokenBucket(1, second, 10))
 	tab.Take(l, 100, 0, 1)
 	tab.Take(l, 101, 0, 1)
-	all, _, _ := drain(tab, false)
+	all, _, _ := flushDeltas(tab, false)
 	found := false
 	for _, k := range all {
-		found = found || k == news{l, l.overflow, 2, 0}
+		found = found || k == delta{l, l.overflow, 2, 0}
 	}
 	if !found {
 		t.Errorf("news %v, want 2 events of the overflow entry", all)
@@ -127,7 +127,7 @@ func TestOverflowIsShared(t *testing.T) {
 // those of another limit stay.
 func TestLeastOfEachKind(t *testing.T) {
 	const now = 5 * second
-	for name, d := range kinds(10, 100*second) {
+	for name, d := range allAlgorithms(10, 100*second) {
 		tab := New(Config{MaxKeys: 7})
 		l, other := define(t, tab, name, d), define(t, tab, "other", d)
 		tab.Take(other, 50, now, 1)
@@ -144,7 +144,7 @@ func TestLeastOfEachKind(t *testing.T) {
 		if got := tab.Stats(); got.Evicted != 4 || got.Overflowed != 1 {
 			t.Errorf("%s: %+v, want 4 evicted and one overflowed", name, got)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -155,16 +155,16 @@ func TestIdleKeysLeave(t *testing.T) {
 		def      Def
 		from, to int64 // seconds: still there; gone
 	}{
-		"bucket":  {def(10, 100*second, 10), 40, 46},
+		"bucket":  {tokenBucket(10, 100*second, 10), 40, 46},
 		"fixed":   {fixed(10, 100*second), 104, 106},
 		"sliding": {sliding(10, 100*second), 204, 206},
-		"log":     {logging(10, 100*second), 109, 111},
+		"log":     {slidingLog(10, 100*second), 109, 111},
 		"daily":   {Def{Kind: Window, Window: window.NewCalendar(10, window.Day, nil)}, 86404, 86406},
 	} {
 		tab := New(Config{})
 		l := define(t, tab, name, c.def)
 		for i := range 100 {
-			tab.Take(l, mix(i), 5*second, 3)
+			tab.Take(l, keyHash(i), 5*second, 3)
 		}
 		tab.Sweep(c.from*second, 1<<16, nil)
 		if got := tab.Stats().Keys; got != 100 {
@@ -174,7 +174,7 @@ func TestIdleKeysLeave(t *testing.T) {
 		if got := tab.Stats().Keys; got != 0 {
 			t.Errorf("%s: %d keys at %d s, want none", name, got, c.to)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -182,17 +182,17 @@ func TestIdleKeysLeave(t *testing.T) {
 // limited key limited; a key with some events used stays while others carry less.
 func TestFlood(t *testing.T) {
 	testkit.Long(t)
-	for name, d := range kinds(10, hour) {
+	for name, d := range allAlgorithms(10, hour) {
 		for _, record := range []bool{false, true} {
 			if !record && d.Kind != Bucket {
 				continue
 			}
-			t.Run(fmt.Sprintf("%s record=%v", name, record), func(t *testing.T) { flood(t, d, record) })
+			t.Run(fmt.Sprintf("%s record=%v", name, record), func(t *testing.T) { testFlood(t, d, record) })
 		}
 	}
 }
 
-func flood(t *testing.T, d Def, record bool) {
+func testFlood(t *testing.T, d Def, record bool) {
 	maxKeys := 8_000
 	if d.Kind != Bucket {
 		maxKeys = 2_000
@@ -212,7 +212,7 @@ func flood(t *testing.T, d Def, record bool) {
 			tab.Sweep(now, 4, nil)
 		}
 		if i == 2*maxKeys {
-			full = heap()
+			full = liveHeapBytes()
 		}
 	}
 	if got := tab.Take(l, limited, now, 1); got.OK {
@@ -221,20 +221,20 @@ func flood(t *testing.T, d Def, record bool) {
 	if got := tab.Peek(l, used, now, 0).Remaining; got != 2 {
 		t.Errorf("the used key: %d remain, want 2", got)
 	}
-	if got := heap(); got > full+full/20 {
+	if got := liveHeapBytes(); got > full+full/20 {
 		t.Errorf("heap grew from %d to %d bytes", full, got)
 	}
 	if got := tab.Stats(); got.Keys != maxKeys || got.Overflowed != 0 {
 		t.Errorf("%+v, want %d keys and none overflowed", got, maxKeys)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // TestCrowdedShard: hashes that a peer chose to fall into one shard fill that shard
 // to its bound, not more, and the others go on.
 func TestCrowdedShard(t *testing.T) {
 	tab := New(Config{MaxKeys: 100_000})
-	l := define(t, tab, "x", def(10, hour, 10))
+	l := define(t, tab, "x", tokenBucket(10, hour, 10))
 	for i := range uint64(3_000) {
 		charge(tab, l, i, 0, 1, 0, hour)
 	}
@@ -244,11 +244,11 @@ func TestCrowdedShard(t *testing.T) {
 	if got := tab.Take(l, l.Hash("key"), 0, 1); !got.OK || got.Remaining != 9 {
 		t.Errorf("another key: %+v", got)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // heap is the bytes of live objects.
-func heap() uint64 {
+func liveHeapBytes() uint64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC() // what the first left in pools, or to finalizers

@@ -8,14 +8,14 @@ import (
 )
 
 // scanned is a table that serves takes, and a peer that receives its deltas.
-type scanned struct {
+type tablePair struct {
 	tables [2]*Table
 	now    int64
 	sent   int64
 }
 
-func newScanned(t *testing.T, defs map[string]Def) *scanned {
-	s := &scanned{}
+func newTablePair(t *testing.T, defs map[string]Def) *tablePair {
+	s := &tablePair{}
 	for i := range s.tables {
 		s.tables[i] = New(Config{MaxKeys: 500, Record: true})
 		for name, d := range defs {
@@ -26,12 +26,12 @@ func newScanned(t *testing.T, defs map[string]Def) *scanned {
 }
 
 // take takes n events of the keys [from, to) under each limit, and flushes after every 50.
-func (s *scanned) take(from, to int, n int64, limits ...string) {
+func (s *tablePair) take(from, to int, n int64, limits ...string) {
 	tab, peer := s.tables[0], s.tables[1]
 	for key := from; key < to; key++ {
 		s.now += 1000
 		for _, name := range limits {
-			tab.Take(tab.Lookup(ID(name)), mix(key), s.now, n)
+			tab.Take(tab.Lookup(ID(name)), keyHash(key), s.now, n)
 		}
 		if key%50 == 49 || key == to-1 {
 			tab.Drain(false, func(l *Limit, hash uint64, r Row) {
@@ -42,19 +42,19 @@ func (s *scanned) take(from, to int, n int64, limits ...string) {
 	}
 }
 
-func (s *scanned) expect(t *testing.T, from, to int, want int64, limit string) {
+func (s *tablePair) wantUsage(t *testing.T, from, to int, want int64, limit string) {
 	t.Helper()
 	for i, tab := range s.tables {
 		if lost := countLost(tab, tab.Lookup(ID(limit)), from, to, s.now, want); lost > 0 {
 			t.Errorf("table %d lost the usage of %d of %d customers under %s", i, lost, to-from, limit)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 func countLost(tab *Table, l *Limit, from, to int, now, want int64) (lost int) {
 	for key := from; key < to; key++ {
-		if used, _ := tab.Used(l, mix(key), now); used != want {
+		if used, _ := tab.Used(l, keyHash(key), now); used != want {
 			lost++
 		}
 	}
@@ -72,18 +72,18 @@ func TestScanKeepsCustomers(t *testing.T) {
 		"costly one-off callers":       {1000, 100_000, 4, 3, 100},
 		"one-off callers at the limit": {1, 1000, 5, 1, 100},
 	} {
-		for kind, d := range kinds(c.base, 24*hour) {
+		for kind, d := range allAlgorithms(c.base, 24*hour) {
 			t.Run(name+"/"+kind, func(t *testing.T) {
-				s := newScanned(t, map[string]Def{"quota": d})
-				plan := kinds(max(c.plan, 1), 24*hour)[kind]
+				s := newTablePair(t, map[string]Def{"quota": d})
+				plan := allAlgorithms(max(c.plan, 1), 24*hour)[kind]
 				for key := 0; key < c.customers && c.plan > 0; key++ {
 					for _, tab := range s.tables {
-						tab.SetOverride(tab.Lookup(ID("quota")), mix(key), 0, plan, bucket.Never)
+						tab.SetOverride(tab.Lookup(ID("quota")), keyHash(key), 0, plan, bucket.Never)
 					}
 				}
 				s.take(0, c.customers, c.used, "quota")
 				s.take(1000, 2000, c.cost, "quota")
-				s.expect(t, 0, c.customers, c.used, "quota")
+				s.wantUsage(t, 0, c.customers, c.used, "quota")
 			})
 		}
 	}
@@ -91,14 +91,14 @@ func TestScanKeepsCustomers(t *testing.T) {
 
 // The shorter limit has a small part of the table, which one-off callers fill between two flushes.
 func TestScanOfSeveralLimitsKeepsCustomers(t *testing.T) {
-	for kind, d := range kinds(100, hour) {
+	for kind, d := range allAlgorithms(100, hour) {
 		t.Run(kind, func(t *testing.T) {
-			s := newScanned(t, map[string]Def{"user": d, "quota": fixed(1000, 24*hour)})
+			s := newTablePair(t, map[string]Def{"user": d, "quota": fixed(1000, 24*hour)})
 			s.take(1000, 2000, 1, "user", "quota")
 			s.take(0, 40, 5, "user", "quota")
 			s.take(2000, 3000, 1, "user", "quota")
-			s.expect(t, 0, 40, 5, "user")
-			s.expect(t, 0, 40, 5, "quota")
+			s.wantUsage(t, 0, 40, 5, "user")
+			s.wantUsage(t, 0, 40, 5, "quota")
 			if got := s.tables[0].Stats().Overflowed; got != 0 || s.sent != 4400 {
 				t.Errorf("%d takes overflowed and %d events were sent, want 0 and 4400", got, s.sent)
 			}
@@ -108,13 +108,13 @@ func TestScanOfSeveralLimitsKeepsCustomers(t *testing.T) {
 
 // A customer's first request looks like a one-off caller's, and must last until the second.
 func TestScanEvictsOlderKeysFirst(t *testing.T) {
-	for kind, d := range kinds(1000, 24*hour) {
+	for kind, d := range allAlgorithms(1000, 24*hour) {
 		t.Run(kind, func(t *testing.T) {
-			s := newScanned(t, map[string]Def{"quota": d})
+			s := newTablePair(t, map[string]Def{"quota": d})
 			s.take(1000, 2000, 1, "quota")
 			s.take(0, 40, 1, "quota")
 			s.take(2000, 2060, 1, "quota")
-			s.expect(t, 0, 40, 1, "quota")
+			s.wantUsage(t, 0, 40, 1, "quota")
 		})
 	}
 }
@@ -127,8 +127,8 @@ func TestSnapshotOfLargerTableKeepsCustomers(t *testing.T) {
 		var hashes []uint64
 		isCustomer := map[uint64]bool{}
 		for key := range 3 * maxKeys {
-			hashes = append(hashes, mix(key))
-			isCustomer[mix(key)] = key < customers
+			hashes = append(hashes, keyHash(key))
+			isCustomer[keyHash(key)] = key < customers
 		}
 		slices.Sort(hashes)
 		for _, hash := range hashes {
@@ -141,7 +141,7 @@ func TestSnapshotOfLargerTableKeepsCustomers(t *testing.T) {
 		if lost, got := countLost(tab, quota, 0, customers, 0, 5), tab.Stats(); lost > 0 || got.Overflowed > 0 {
 			t.Errorf("one-off callers under %s: lost %d of %d customers: %+v", oneOffLimit, lost, customers, got)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -149,10 +149,10 @@ func TestSnapshotOfLargerTableKeepsCustomers(t *testing.T) {
 func TestMaxWeight(t *testing.T) {
 	for loaded, want := range map[int]int{0: 200, 200: 200, 290: 300} {
 		tab := New(Config{MaxKeys: 400, MaxWeight: 400})
-		logs, buckets := define(t, tab, "logs", logging(10, hour)), define(t, tab, "buckets", def(10, second, 10))
+		logs, buckets := define(t, tab, "logs", slidingLog(10, hour)), define(t, tab, "buckets", tokenBucket(10, second, 10))
 		take := func(l *Limit, from, to int, now int64) {
 			for key := from; key < to; key++ {
-				tab.Take(l, mix(key), now, 1)
+				tab.Take(l, keyHash(key), now, 1)
 			}
 		}
 		if raised := tab.Load(func() { take(logs, 0, loaded, 0) }); tab.Stats().Keys != loaded || raised != (loaded > 200) {
@@ -163,7 +163,7 @@ func TestMaxWeight(t *testing.T) {
 		if got := tab.Stats(); got.Keys != want || got.Overflowed != 0 {
 			t.Errorf("loaded %d: %+v, want %d keys", loaded, got, want)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -194,9 +194,9 @@ func TestChooseCandidate(t *testing.T) {
 }
 
 func TestExhaustedPlanDoesNotStopEvictions(t *testing.T) {
-	tab, l := fullTable(t, 7, false, 5, def(1, hour, 10))
+	tab, l := fullTable(t, 7, false, 5, tokenBucket(1, hour, 10))
 	tab.Reset(l, 1, 0)
-	tab.SetOverride(l, 1, 0, def(1, hour, 1), bucket.Never)
+	tab.SetOverride(l, 1, 0, tokenBucket(1, hour, 1), bucket.Never)
 	tab.Take(l, 1, 0, 1)
 	tab.Take(l, 100, 0, 1)
 	if tab.Stats().Overflowed != 0 || tab.Peek(l, 1, 0, 1).OK {
@@ -229,7 +229,7 @@ func TestOrderOfVictims(t *testing.T) {
 
 // A new key takes another limit's idle entry, which loses nothing, before one of its own limit.
 func TestIdleEntryOfAnyLimitGoesFirst(t *testing.T) {
-	for kind, d := range kinds(10, second) {
+	for kind, d := range allAlgorithms(10, second) {
 		tab := New(Config{MaxKeys: 7})
 		l, other := define(t, tab, "x", slowRate), define(t, tab, "other", d)
 		ownUsage := int64(5)
@@ -239,10 +239,10 @@ func TestIdleEntryOfAnyLimitGoesFirst(t *testing.T) {
 		takeKeys(tab, l, 0, 6, ownUsage)
 		takeKeys(tab, other, 6, 7, 1)
 		tab.Take(l, 100, 10*second, 1)
-		if keysOf(l) != 7 || tab.Stats().Evicted != 0 || other.Displaced() != 0 {
-			t.Errorf("%s: %d keys, displaced at %d: %+v", kind, keysOf(l), other.Displaced(), tab.Stats())
+		if countKeys(l) != 7 || tab.Stats().Evicted != 0 || other.Displaced() != 0 {
+			t.Errorf("%s: %d keys, displaced at %d: %+v", kind, countKeys(l), other.Displaced(), tab.Stats())
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -256,9 +256,9 @@ func TestEvictionFollowsARedefinition(t *testing.T) {
 		"undated": {nil, 0},
 	} {
 		tab := New(Config{MaxKeys: 7, Now: c.clock})
-		l := define(t, tab, "x", def(1, second, 10))
+		l := define(t, tab, "x", tokenBucket(1, second, 10))
 		takeKeys(tab, l, 0, 7, 10)
-		define(t, tab, "x", def(1, hour, 10))
+		define(t, tab, "x", tokenBucket(1, hour, 10))
 		tab.Take(l, 100, c.now, 1)
 		if lost := countLost(tab, l, 0, 7, c.now, 10); lost > 0 || tab.Stats().Overflowed != 1 {
 			t.Errorf("%s: lost %d keys: %+v", name, lost, tab.Stats())
@@ -270,17 +270,17 @@ func TestUndefinedLimitYieldsAnEntry(t *testing.T) {
 	tab := New(Config{MaxKeys: 7})
 	undefined := learn(t, tab, 5, Def{})
 	for key := range 7 {
-		charge(tab, undefined, mix(key), 0, 5, 0, 0)
+		charge(tab, undefined, keyHash(key), 0, 5, 0, 0)
 	}
 	tab.Take(define(t, tab, "x", slowRate), 100, 0, 1)
-	if got := keysOf(undefined); got != 6 {
+	if got := countKeys(undefined); got != 6 {
 		t.Errorf("%d keys are left, want 6", got)
 	}
 }
 
 // The lightest key has an unsent event. Peers receive it once, also if the key has since become idle.
 func TestEvictedKeyIsStillReplicated(t *testing.T) {
-	for kind, d := range kinds(10, hour) {
+	for kind, d := range allAlgorithms(10, hour) {
 		for _, now := range []int64{second, 3 * hour} {
 			tab := New(Config{MaxKeys: 7, Record: true})
 			l := define(t, tab, kind, d)
@@ -288,17 +288,17 @@ func TestEvictedKeyIsStillReplicated(t *testing.T) {
 			mark := tab.Mark(l, now)
 			mark.N = 5
 			for key := range 6 {
-				tab.Charge(l, mix(key), now, mark, 0)
+				tab.Charge(l, keyHash(key), now, mark, 0)
 			}
 			tab.Charge(l, 200, now, mark, 0)
-			sent, _, _ := drain(tab, false)
-			if !slices.Equal(sent, []news{{l, 100, 1, 0}}) || tab.Stats().Evicted != 1 || l.Displaced() != now {
+			sent, _, _ := flushDeltas(tab, false)
+			if !slices.Equal(sent, []delta{{l, 100, 1, 0}}) || tab.Stats().Evicted != 1 || l.Displaced() != now {
 				t.Errorf("%s at %d: sent %v, displaced at %d: %+v", kind, now, sent, l.Displaced(), tab.Stats())
 			}
 			if lost := countLost(tab, l, 0, 6, now, 5); lost > 0 {
 				t.Errorf("%s at %d: lost %d heavier keys", kind, now, lost)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		}
 	}
 }
@@ -308,13 +308,13 @@ func TestEvictionsStopWhenDeltasPileUp(t *testing.T) {
 	tab := New(Config{MaxKeys: 7, Record: true})
 	l := define(t, tab, "x", slowRate)
 	takeKeys(tab, l, 0, 3, 5)
-	drain(tab, false)
+	flushDeltas(tab, false)
 	takeKeys(tab, l, 10, 30, 1)
 	if got := tab.Stats(); got.Evicted > 4 || got.Evicted == 0 || countLost(tab, l, 0, 3, 0, 5) > 0 {
 		t.Errorf("got %+v, want a few evictions, and none of a customer", got)
 	}
 	evicted := tab.Stats().Evicted
-	tab.Charge(l, mix(0), 0, Row{N: -4}, 0) // now as light as the unsent keys
+	tab.Charge(l, keyHash(0), 0, Row{N: -4}, 0) // now as light as the unsent keys
 	takeKeys(tab, l, 30, 31, 1)
 	if got := tab.Stats().Evicted - evicted; got != 1 {
 		t.Errorf("evicted %d keys, want the one that has nothing unsent", got)
@@ -325,11 +325,11 @@ func TestSearchForAVictimPassesExhaustedKeys(t *testing.T) {
 	const size = 4 * maxSample
 	for light := range 8 {
 		tab := New(Config{MaxKeys: size})
-		l := define(t, tab, "x", def(1, hour, 10))
+		l := define(t, tab, "x", tokenBucket(1, hour, 10))
 		takeKeys(tab, l, light, light+1, 5)
 		takeKeys(tab, l, 10, 9+size, 10)
 		takeKeys(tab, l, 9, 10, 1)
-		if used, _ := tab.Used(l, mix(light), 0); used != 0 || tab.Stats().Overflowed != 0 {
+		if used, _ := tab.Used(l, keyHash(light), 0); used != 0 || tab.Stats().Overflowed != 0 {
 			t.Errorf("key %d has %d used: %+v", light, used, tab.Stats())
 		}
 	}
@@ -355,7 +355,7 @@ func TestSearchForAVictimIsBounded(t *testing.T) {
 }
 
 func TestOverflowEntryIsNoVictim(t *testing.T) {
-	tab, l := fullTable(t, 7, false, 10, def(1, hour, 10))
+	tab, l := fullTable(t, 7, false, 10, tokenBucket(1, hour, 10))
 	takeKeys(tab, l, 100, 103, 1)
 	if got := tab.Stats(); got.Evicted != 0 || got.Overflowed != 3 {
 		t.Errorf("got %+v, want 3 overflowed", got)
@@ -366,11 +366,11 @@ func TestExcessYieldsExhaustedPlans(t *testing.T) {
 	tab := New(Config{MaxKeys: 20})
 	l := define(t, tab, "x", fastRate)
 	for key := range 20 {
-		tab.SetOverride(l, mix(key), 0, def(1, second, 1), bucket.Never)
+		tab.SetOverride(l, keyHash(key), 0, tokenBucket(1, second, 1), bucket.Never)
 	}
 	takeKeys(tab, l, 0, 20, 1)
 	takeKeys(tab, define(t, tab, "quota", slowRate), 0, 1, 1)
-	if got := keysOf(l); got != 19 {
+	if got := countKeys(l); got != 19 {
 		t.Errorf("%d keys are left, want 19", got)
 	}
 }
@@ -381,32 +381,32 @@ func TestOwnKeyGoesIfNoLimitCanYield(t *testing.T) {
 	quota, l := define(t, tab, "quota", slowRate), define(t, tab, "x", fastRate)
 	takeKeys(tab, quota, 0, 99, 100)
 	takeKeys(tab, l, 0, 2, 1)
-	if got := tab.Stats(); got.Evicted != 1 || got.Overflowed != 0 || keysOf(quota) != 99 {
-		t.Errorf("got %+v, and %d keys of the quota", got, keysOf(quota))
+	if got := tab.Stats(); got.Evicted != 1 || got.Overflowed != 0 || countKeys(quota) != 99 {
+		t.Errorf("got %+v, and %d keys of the quota", got, countKeys(quota))
 	}
 }
 
 // skewed is a table of four shards, in which a test chooses the shard of each key.
-type skewed struct {
+type fourShards struct {
 	*Table
 	l *Limit
 }
 
-func newSkewed(t *testing.T) skewed {
+func newFourShards(t *testing.T) fourShards {
 	tab := New(Config{MaxKeys: 4 * keysPerShard})
-	return skewed{tab, define(t, tab, "x", def(1, second, 10))}
+	return fourShards{tab, define(t, tab, "x", tokenBucket(1, second, 10))}
 }
 
-func inShard(shard, key int) uint64 { return uint64(shard)<<62 | mix(key)>>2 }
+func inShard(shard, key int) uint64 { return uint64(shard)<<62 | keyHash(key)>>2 }
 
 // fill takes n events at time 0 of the keys [from, to) of a shard.
-func (s skewed) fill(l *Limit, shard, from, to int, n int64) {
+func (s fourShards) fill(l *Limit, shard, from, to int, n int64) {
 	for key := from; key < to; key++ {
 		s.Take(l, inShard(shard, key), 0, n)
 	}
 }
 
-func (s skewed) sizes() (sizes [4]int32) {
+func (s fourShards) sizes() (sizes [4]int32) {
 	for i := range sizes {
 		sizes[i] = s.shards[i].used
 	}
@@ -414,7 +414,7 @@ func (s skewed) sizes() (sizes [4]int32) {
 }
 
 func TestRebalanceDrainsLargeShardsInTurn(t *testing.T) {
-	s := newSkewed(t)
+	s := newFourShards(t)
 	s.fill(s.l, 0, 0, 996, 1)
 	s.fill(s.l, 1, 0, 1800, 1)
 	s.fill(s.l, 2, 0, 1300, 1)
@@ -426,7 +426,7 @@ func TestRebalanceDrainsLargeShardsInTurn(t *testing.T) {
 	if len(s.shards[1].groups) >= groups {
 		t.Error("the drained shard has kept its memory")
 	}
-	check(t, s.Table)
+	checkInvariants(t, s.Table)
 }
 
 // Shard 3 has one key and needs another entry. Shards 0 and 1 have all others.
@@ -444,7 +444,7 @@ func TestRebalanceEvictsTheLighterKey(t *testing.T) {
 		"all idle":        {own: 1, others: 1, now: 20 * second},
 		"idle there":      {own: 2, others: 3, nowThere: 20 * second, gains: true},
 	} {
-		s := newSkewed(t)
+		s := newFourShards(t)
 		s.fill(s.l, 0, 0, 2048, c.others)
 		s.fill(s.l, 1, 0, 2047, c.others)
 		s.fill(s.l, 3, 0, 1, c.own)
@@ -453,26 +453,26 @@ func TestRebalanceEvictsTheLighterKey(t *testing.T) {
 		if gains := s.sizes()[0] < 2048; gains != c.gains || s.Stats().Evicted != c.evicted {
 			t.Errorf("%s: the shards have %v entries: %+v", name, s.sizes(), s.Stats())
 		}
-		check(t, s.Table)
+		checkInvariants(t, s.Table)
 	}
 }
 
 func TestRebalanceSparesCustomersOfOtherLimits(t *testing.T) {
 	for otherUsed, want := range map[int64]int{1: 3947, 2: 3948} {
-		s := newSkewed(t)
-		other := define(t, s.Table, "other", def(1, second, 10))
+		s := newFourShards(t)
+		other := define(t, s.Table, "other", tokenBucket(1, second, 10))
 		s.fill(other, 0, 0, 1900, otherUsed)
 		s.fill(s.l, 0, 0, 147, 3)
 		s.fill(other, 1, 0, 2048, otherUsed)
 		s.fill(s.l, 3, 0, 2, 4)
-		if got := keysOf(other); got != want || s.sizes()[3] != 2 {
+		if got := countKeys(other); got != want || s.sizes()[3] != 2 {
 			t.Errorf("%d used: the other limit has %d keys, want %d; shards %v", otherUsed, got, want, s.sizes())
 		}
 	}
 }
 
 func TestRebalanceDropsTheVictimsCachedDenial(t *testing.T) {
-	s := newSkewed(t)
+	s := newFourShards(t)
 	s.fill(s.l, 0, 0, 1, 1)
 	s.fill(s.l, 0, 1, 2048, 10)
 	s.fill(s.l, 1, 0, 2048, 10)

@@ -9,20 +9,20 @@ import (
 func TestPrefetchFindsMostEntries(t *testing.T) {
 	const keys = 20_000
 	tab := New(Config{MaxKeys: keys})
-	l := define(t, tab, "x", def(1000, hour, 1000))
+	l := define(t, tab, "x", tokenBucket(1000, hour, 1000))
 	for i := range keys {
-		tab.Prefetch(mix(i))
-		tab.Take(l, mix(i), 0, int64(1+i%2*500))
+		tab.Prefetch(keyHash(i))
+		tab.Take(l, keyHash(i), 0, int64(1+i%2*500))
 	}
 	for _, state := range []string{"grown", "shrunk"} {
 		hits := 0
 		for i := 1; i < keys; i += 2 {
-			s := tab.shard(mix(i))
-			home, pair := tab.hints[s.index].addresses(mix(i))
-			if home != uintptr(unsafe.Pointer(&s.groups[homeGroup(mix(i), len(s.groups))])) {
+			s := tab.shard(keyHash(i))
+			home, pair := tab.hints[s.index].addresses(keyHash(i))
+			if home != uintptr(unsafe.Pointer(&s.groups[homeGroup(keyHash(i), len(s.groups))])) {
 				t.Fatalf("%s: key %d: wrong group address", state, i)
 			}
-			if at := uintptr(unsafe.Pointer(&s.entries[s.find(mix(i), l.index)])); at == pair || at == pair+64 {
+			if at := uintptr(unsafe.Pointer(&s.entries[s.find(keyHash(i), l.index)])); at == pair || at == pair+64 {
 				hits++
 			}
 		}
@@ -36,14 +36,14 @@ func TestPrefetchFindsMostEntries(t *testing.T) {
 func TestPrepareGrowsOnlyForKeysThatFit(t *testing.T) {
 	const keys = 2000
 	tab := New(Config{MaxKeys: keys})
-	l := define(t, tab, "x", def(1000, hour, 1000))
+	l := define(t, tab, "x", tokenBucket(1000, hour, 1000))
 	for i := range tab.shards {
 		tab.shards[i].ensureSide() // the first eviction would allocate it
 	}
 	apply := func(first int) {
 		var hashes []uint64
 		for i := range keys {
-			hashes = append(hashes, mix(first+i))
+			hashes = append(hashes, keyHash(first+i))
 		}
 		for slices.Sort(hashes); len(hashes) > 0; {
 			n := tab.Prepare(0, hashes)

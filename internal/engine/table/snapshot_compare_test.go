@@ -35,7 +35,7 @@ func TestCompareCounts(t *testing.T) {
 
 // The bucket refills one event a second, and has a burst of 10.
 func TestCompareBuckets(t *testing.T) {
-	d := def(1, second, 10)
+	d := tokenBucket(1, second, 10)
 	for _, c := range []struct {
 		theirs, ours int64
 		want         Difference
@@ -62,7 +62,7 @@ func TestCompareBuckets(t *testing.T) {
 }
 
 func TestCompareAddsLocalDeltas(t *testing.T) {
-	for name, d := range kinds(10, hour) {
+	for name, d := range allAlgorithms(10, hour) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		flushed := tab.Mark(l, 0)
@@ -91,7 +91,7 @@ func TestCompareWithoutUsageBase(t *testing.T) {
 }
 
 func TestCompareLogs(t *testing.T) {
-	v := newVersion(logging(2000, hour), 0, false)
+	v := newVersion(slidingLog(2000, hour), 0, false)
 	strict, lenient := Tolerance{Delay: second / 10}, Tolerance{Delay: second / 10, Age: 1}
 	ours := logOf(0, 1000)
 	for name, c := range map[string]struct {
@@ -145,11 +145,11 @@ func TestMeasure(t *testing.T) {
 	const windowHash = 0x3c6ef372 // the top of 2 × 0x9e3779b97f4a7c15
 	for name, want := range map[string]uint32{"bucket": 10, "log": 108, "fixed": windowHash, "sliding": windowHash} {
 		tab := New(Config{Record: true})
-		l := define(t, tab, name, kinds(10, 100*second)[name])
+		l := define(t, tab, name, allAlgorithms(10, 100*second)[name])
 		for hash := range uint64(3) {
 			tab.Take(l, hash, 0, 2)
 		}
-		drain(tab, false)
+		flushDeltas(tab, false)
 		tab.Take(l, 1, 10*second, 1)
 		var got []uint32
 		tab.Measure(10*second, 1, 1, Tolerance{Delay: MeasureSteps * second}, func(_ *Limit, _ *Def, _ uint64, value uint32) {
@@ -201,7 +201,7 @@ func TestMeasureAndCompareFollowARedefinition(t *testing.T) {
 }
 
 func TestCompareIgnoresExpiredUsage(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		k := newOneKey(t, d)
 		k.take(4)
 		var want Difference
@@ -239,7 +239,7 @@ func TestCompareAllowsForCompaction(t *testing.T) {
 		"one record each":       {window.MaxEvents, logOf(0, 200), logOf(20_000, 200), true},
 		"too small to compact":  {window.MaxEvents - 1, logOf(0, 100, 1000, 100), logOf(20_000, 200), true},
 	} {
-		d := logging(c.capacity, hour)
+		d := slidingLog(c.capacity, hour)
 		k := newOneKey(t, d).at(100)
 		k.tab.Restore(k.l, k.now, &Saved{Hash: 1, Log: c.ours})
 		got := k.tab.Compare(k.l, k.now, Other{Saved: &Saved{Hash: 1, Log: c.theirs}, As: &d}, Tolerance{Age: 1})

@@ -8,9 +8,9 @@ import (
 )
 
 // cutOf is what a table gives of its one key.
-func cutOf(t *testing.T, donor *Table, now int64) (all []Saved) {
+func snapshotOf(t *testing.T, donor *Table, now int64) (all []Saved) {
 	t.Helper()
-	donor.Cut(now, 0, math.MaxUint64, noNews, func(_ *Limit, s *Saved) { all = append(all, *s) })
+	donor.Cut(now, 0, math.MaxUint64, discardDelta, func(_ *Limit, s *Saved) { all = append(all, *s) })
 	return all
 }
 
@@ -20,12 +20,12 @@ func cutOf(t *testing.T, donor *Table, now int64) (all []Saved) {
 func TestCutGivesWhatHasJustCameToRest(t *testing.T) {
 	const start = 1000 * second
 	donor, tab := New(Config{Record: true}), New(Config{Record: true})
-	d := def(10, second, 10)
+	d := tokenBucket(10, second, 10)
 	l, m := define(t, donor, "a", d), define(t, tab, "a", d)
 	donor.Take(l, 7, start, 5) // full again at 500 ms
 	tab.Take(m, 7, start, 5)   // in truth 10 are used
 	now := int64(start + 600_000_000)
-	saved := cutOf(t, donor, now)
+	saved := snapshotOf(t, donor, now)
 	if len(saved) != 1 {
 		t.Fatalf("got %d keys, want the one that has been full for 100 ms", len(saved))
 	}
@@ -33,7 +33,7 @@ func TestCutGivesWhatHasJustCameToRest(t *testing.T) {
 	if got := tab.Peek(m, 7, now, 0).Remaining; got != 6 {
 		t.Errorf("got %d left, want 6 of 10: 10 were taken, 6 are back", got)
 	}
-	if again := cutOf(t, donor, start+bucket.FreshFor+600_000_000); len(again) != 0 {
+	if again := snapshotOf(t, donor, start+bucket.FreshFor+600_000_000); len(again) != 0 {
 		t.Errorf("got %v, want nothing of a key at rest for longer than news is fresh", again)
 	}
 }
@@ -43,28 +43,28 @@ func TestCutGivesWhatHasJustCameToRest(t *testing.T) {
 func TestMergeOfARestingBucketUnderAnotherRate(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{})
-	m := define(t, tab, "a", def(1_000_000, second, 3_000_000))
-	other := def(7, 3*second, 7) // in sevenths of a nanosecond
+	m := define(t, tab, "a", tokenBucket(1_000_000, second, 3_000_000))
+	other := tokenBucket(7, 3*second, 7) // in sevenths of a nanosecond
 	tab.Merge(m, now, Other{Saved: &Saved{Hash: 7, At: now - second, Rem: 6}, As: &other})
 	if got := tab.Take(m, 7, now, 1); !got.OK || got.Remaining != 2_999_999 {
 		t.Errorf("got %+v, want 2,999,999 left", got)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // Where all that a table has of a key is its own, the donor's count with that on top is
 // the count, though it is less: some of it was given back elsewhere.
 func TestMergeExactly(t *testing.T) {
 	const now = 1005 * second
-	for name, d := range kinds(50, 1000*second) {
+	for name, d := range allAlgorithms(50, 1000*second) {
 		for _, exact := range []bool{false, true} {
 			donor, tab := New(Config{Record: true}), New(Config{Record: true})
 			l, m := define(t, donor, name, d), define(t, tab, name, d)
 			donor.Take(l, 7, now, 3) // what is left of the 9, given back to 3
 			tab.Take(m, 7, now, 9)
-			tab.Drain(false, noNews)
+			tab.Drain(false, discardDelta)
 			tab.Take(m, 7, now, 2)
-			saved := cutOf(t, donor, now)
+			saved := snapshotOf(t, donor, now)
 			tab.Merge(m, now, Other{Saved: &saved[0], As: l.Def(), Exact: exact})
 			want := int64(50 - 9 - 2)
 			if exact {
@@ -73,7 +73,7 @@ func TestMergeExactly(t *testing.T) {
 			if got := tab.Peek(m, 7, now, 0).Remaining; got != want {
 				t.Errorf("%s, exact %v: got %d left, want %d", name, exact, got, want)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestMergeExactly(t *testing.T) {
 // What is unsent stays in its window where the donor is one ahead, and where this table is.
 func TestMergeKeepsUnsentInItsWindow(t *testing.T) {
 	const per, now = 10 * second, 1000 * second
-	d := kinds(50, per)["fixed"]
+	d := allAlgorithms(50, per)["fixed"]
 	for _, ahead := range []int64{-per, 0, per} {
 		donor, tab := New(Config{Record: true}), New(Config{Record: true})
 		l, m := define(t, donor, "a", d), define(t, tab, "a", d)
@@ -90,14 +90,14 @@ func TestMergeKeepsUnsentInItsWindow(t *testing.T) {
 		if ahead < 0 {
 			tab.Charge(m, 7, now, Row{2, now + per, per}, 0)
 		}
-		saved := cutOf(t, donor, now)
+		saved := snapshotOf(t, donor, now)
 		tab.Merge(m, now, Other{Saved: &saved[0], As: l.Def(), Exact: true})
 		var got []Row
 		tab.Drain(false, func(_ *Limit, _ uint64, r Row) { got = append(got, r) })
 		if len(got) != 1 || got[0] != (Row{3, now, per}) {
 			t.Errorf("donor %d windows ahead: got %v unsent, want 3 in the window of now", ahead/per, got)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestMergeKeepsUnsentInItsWindow(t *testing.T) {
 // donor does not count comes last, although its events may have been refunded.
 func TestMergeGivesBackLast(t *testing.T) {
 	const now = 1005 * second
-	for name, d := range kinds(50, 1000*second) {
+	for name, d := range allAlgorithms(50, 1000*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		mark := tab.Mark(l, now)
@@ -119,7 +119,7 @@ func TestMergeGivesBackLast(t *testing.T) {
 		if got := tab.Peek(l, 7, now, 0).Remaining; got != 45 {
 			t.Errorf("%s: got %d left, want 45", name, got)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestMergeGivesBackLast(t *testing.T) {
 func TestMergeInOrderOfTime(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{})
-	l := define(t, tab, "a", def(10, second, 10))
+	l := define(t, tab, "a", tokenBucket(10, second, 10))
 	o := tab.Nothing(l, 7, now)
 	o.Exact = true
 	for _, ago := range []int64{0, 2 * second, second} {
@@ -144,7 +144,7 @@ func TestMergeInOrderOfTime(t *testing.T) {
 // counts once, and usage that only this node has is kept.
 func TestMergeOfAnUnknownLimit(t *testing.T) {
 	const now, wall = 1000 * second, 1_700_000_000 * second
-	for name, d := range kinds(10, 100*second) {
+	for name, d := range allAlgorithms(10, 100*second) {
 		for _, c := range []struct {
 			here, there, more, want int64
 			exact                   bool
@@ -161,7 +161,7 @@ func TestMergeOfAnUnknownLimit(t *testing.T) {
 			donor.Charge(l, 7, now, of(c.there), 0)
 			tab.Charge(m, 7, now, of(c.here), 0)
 			o := tab.Nothing(m, 7, now)
-			for _, s := range cutOf(t, donor, now) {
+			for _, s := range snapshotOf(t, donor, now) {
 				o.Saved = &s
 			}
 			o.More, o.Exact = []Row{of(c.more)}, c.exact
@@ -170,7 +170,7 @@ func TestMergeOfAnUnknownLimit(t *testing.T) {
 			if got := tab.Peek(m, 7, now, 0).Remaining; got != c.want {
 				t.Errorf("%s, %+v: got %d left", name, c, got)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		}
 	}
 }
@@ -178,7 +178,7 @@ func TestMergeOfAnUnknownLimit(t *testing.T) {
 // A peer may send any Rem. One too great for the limit left billions of events of ten.
 func TestMergeOfAnImpossibleRem(t *testing.T) {
 	const now = 1000 * second
-	d := def(10, second, 10)
+	d := tokenBucket(10, second, 10)
 	for _, rem := range []uint64{1, 5, 1 << 63, 1<<64 - 1} {
 		tab := New(Config{})
 		l := define(t, tab, "a", d)

@@ -11,12 +11,12 @@ import (
 )
 
 // dumped is what a dump gives, copied.
-func dumped(tab *Table, now int64) map[modelID]Saved {
-	all := map[modelID]Saved{}
+func dumpByKey(tab *Table, now int64) map[limitKey]Saved {
+	all := map[limitKey]Saved{}
 	tab.Dump(now, func(l *Limit, s *Saved) {
 		k := *s
 		k.Log = slices.Clone(s.Log)
-		all[modelID{l, s.Hash}] = k
+		all[limitKey{l, s.Hash}] = k
 	})
 	return all
 }
@@ -27,25 +27,25 @@ func TestDumpAndRestore(t *testing.T) {
 	tab, other := New(Config{Record: true, MaxKeys: 5000}), New(Config{Record: true, MaxKeys: 5000})
 	limits := map[*Limit]*Limit{}
 	rnd := testkit.Rand(t)
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		l := define(t, tab, name, d)
 		limits[l] = define(t, other, name, d)
-		tab.Take(l, mix(2000), 5*second, 3) // long over
+		tab.Take(l, keyHash(2000), 5*second, 3) // long over
 	}
 	for at := range int64(3) {
 		for l := range limits {
 			for i := range 1000 {
-				tab.Take(l, mix(i), (995+at*5)*second, rnd.Int64N(4))
+				tab.Take(l, keyHash(i), (995+at*5)*second, rnd.Int64N(4))
 			}
 		}
 	}
 	unlimited := define(t, tab, "unlimited", Def{Kind: Unlimited})
 	tab.Take(unlimited, 1, now, 1)
 	tab.Charge(learn(t, tab, 9, Def{}), 1, now, Row{5, now, 0}, 0)
-	tab.Drain(false, noNews)
+	tab.Drain(false, discardDelta)
 
-	all := dumped(tab, now)
-	if _, there := all[modelID{tab.Lookup(ID("fixed")), mix(2000)}]; there {
+	all := dumpByKey(tab, now)
+	if _, there := all[limitKey{tab.Lookup(ID("fixed")), keyHash(2000)}]; there {
 		t.Error("a key at rest was dumped")
 	}
 	for id, k := range all {
@@ -57,31 +57,31 @@ func TestDumpAndRestore(t *testing.T) {
 	}
 	for l, m := range limits {
 		for i := range 2001 {
-			if got, want := other.Peek(m, mix(i), now, 5), tab.Peek(l, mix(i), now, 5); got != want {
+			if got, want := other.Peek(m, keyHash(i), now, 5), tab.Peek(l, keyHash(i), now, 5); got != want {
 				t.Fatalf("%v, key %d: %+v, want %+v", l.Def().Kind, i, got, want)
 			}
 		}
 	}
-	if again := dumped(other, now); len(again) != len(all) || len(all) < 2000 {
+	if again := dumpByKey(other, now); len(again) != len(all) || len(all) < 2000 {
 		t.Errorf("dumped %d keys, then %d", len(all), len(again))
 	}
-	if got := told(other); len(got) > 0 {
+	if got := flushByKey(other); len(got) > 0 {
 		t.Errorf("restored keys are told: %d of them", len(got))
 	}
-	check(t, other)
+	checkInvariants(t, other)
 }
 
 // A snapshot converts usage to the active definition.
 func TestDumpConverts(t *testing.T) {
 	tab := New(Config{Record: true})
-	l := define(t, tab, "x", def(10, 10*second, 10))
+	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
 	tab.Take(l, 7, 105*second, 6)
 	define(t, tab, "x", fixed(10, 10*second))
 	want := Saved{Hash: 7, At: 100 * second, Counts: [3]int64{6}}
-	if got := dumped(tab, 105*second)[modelID{l, 7}]; !reflect.DeepEqual(got, want) {
+	if got := dumpByKey(tab, 105*second)[limitKey{l, 7}]; !reflect.DeepEqual(got, want) {
 		t.Errorf("saved %+v, want %+v", got, want)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // TestRestoreMergesByMaximum: what is there and what is saved are two views of the same.
@@ -110,17 +110,17 @@ func TestRestoreMergesByMaximum(t *testing.T) {
 		{"log", Saved{Log: []window.Event{{At: 104 * second, N: 4}, {At: 102 * second, N: 3}, {At: 103 * second, N: -9}}}, 3},
 	} {
 		tab := New(Config{Record: true})
-		l := define(t, tab, "x", kinds(10, 10*second)[c.kind])
+		l := define(t, tab, "x", allAlgorithms(10, 10*second)[c.kind])
 		tab.Take(l, 7, now, 4)
 		c.saved.Hash = 7
 		tab.Restore(l, now, &c.saved)
 		if got := tab.Peek(l, 7, now, 0).Remaining; got != c.left {
 			t.Errorf("%s with %+v: %d remain, want %d", c.kind, c.saved, got, c.left)
 		}
-		if got := told(tab)[modelID{l, 7}]; len(got) != 1 {
+		if got := flushByKey(tab)[limitKey{l, 7}]; len(got) != 1 {
 			t.Errorf("%s: told %v, want the 4 alone", c.kind, got)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestRestoreMergesByMaximum(t *testing.T) {
 func TestRestoreWhatHasJustComeBack(t *testing.T) {
 	const now = 1005 * second
 	tab := New(Config{})
-	l := define(t, tab, "x", def(10, 10*second, 10))
+	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
 	tab.Restore(l, now, &Saved{Hash: 7, At: now - second}) // full since then
 	charge(tab, l, 7, now, 4, now-3*second, math.MaxInt64) // when two were used
 	if got := tab.Peek(l, 7, now, 0).Remaining; got != 7 {
@@ -188,11 +188,11 @@ func TestRestoreAnything(t *testing.T) {
 	}
 	tab := New(Config{Record: true, MaxKeys: 100})
 	limits := []*Limit{learn(t, tab, 5, Def{}), define(t, tab, "none", Def{Kind: Blocked})}
-	for name, d := range kinds(7, 13*second) {
+	for name, d := range allAlgorithms(7, 13*second) {
 		limits = append(limits, define(t, tab, name, d))
 	}
 	for range 20_000 {
-		k := Saved{mix(rnd.IntN(200)), number(), uint64(number()), [3]int64{number(), number(), number()}, nil, nil, false, false, false}
+		k := Saved{keyHash(rnd.IntN(200)), number(), uint64(number()), [3]int64{number(), number(), number()}, nil, nil, false, false, false}
 		for range rnd.IntN(4) {
 			k.Log = append(k.Log, window.Event{At: number(), N: number()})
 		}
@@ -201,19 +201,19 @@ func TestRestoreAnything(t *testing.T) {
 		if got := tab.Take(l, k.Hash, now, 1); got.Remaining < 0 || got.Remaining > 7 || got.OK == (got.RetryAfter > 0) {
 			t.Fatalf("%+v: %+v", k, got)
 		}
-		tab.Drain(false, noNews)
+		tab.Drain(false, discardDelta)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // TestRestoreIntoAFullTable: a key without room limits those that are decided with it.
 func TestRestoreIntoAFullTable(t *testing.T) {
-	tab, l := fullTable(t, 14, false, 10, def(1, second, 10))
+	tab, l := fullTable(t, 14, false, 10, tokenBucket(1, second, 10))
 	tab.Restore(l, 0, &Saved{Hash: 100, At: 8 * second})
 	if got := tab.Peek(l, l.overflow, 0, 0).Remaining; got != 2 {
 		t.Errorf("%d remain of the overflow entry, want 2", got)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // TestDumpWhileMoving: a dump sees every key that was there all the time, though its
@@ -225,12 +225,12 @@ func TestDumpWhileMoving(t *testing.T) {
 	}{
 		"grows": {400, func(tab *Table, l *Limit) {
 			for i := range 600 {
-				tab.Take(l, mix(400+i), 0, 1)
+				tab.Take(l, keyHash(400+i), 0, 1)
 			}
 		}},
 		"shrinks": {1000, func(tab *Table, l *Limit) {
 			for i := range 600 {
-				tab.Reset(l, mix(400+i), 0)
+				tab.Reset(l, keyHash(400+i), 0)
 			}
 			tab.Sweep(0, 1, nil)
 		}},
@@ -238,7 +238,7 @@ func TestDumpWhileMoving(t *testing.T) {
 		tab := New(Config{MaxKeys: 1000})
 		l := define(t, tab, "x", fixed(10, hour))
 		for i := range c.keys {
-			tab.Take(l, mix(i), 0, 1)
+			tab.Take(l, keyHash(i), 0, 1)
 		}
 		seen, groups := map[uint64]int64{}, len(tab.shards[0].groups)
 		tab.Dump(0, func(_ *Limit, s *Saved) {
@@ -247,13 +247,13 @@ func TestDumpWhileMoving(t *testing.T) {
 			}
 		})
 		for i := range 400 {
-			if seen[mix(i)] != 1 {
-				t.Fatalf("%s, key %d: saw %d events, want 1", name, i, seen[mix(i)])
+			if seen[keyHash(i)] != 1 {
+				t.Fatalf("%s, key %d: saw %d events, want 1", name, i, seen[keyHash(i)])
 			}
 		}
 		if len(tab.shards[0].groups) == groups {
 			t.Errorf("%s: the entries did not move", name)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }

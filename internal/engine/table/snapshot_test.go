@@ -21,7 +21,7 @@ func TestCutAndMerge(t *testing.T) {
 			hashes[i] = rnd.Uint64()
 		}
 		limits := map[*Limit]*Limit{}
-		for name, d := range kinds(50, 1000*second) {
+		for name, d := range allAlgorithms(50, 1000*second) {
 			limits[define(t, tab, name, d)] = define(t, other, name, d)
 		}
 		unknown := learn(t, tab, 9, Def{})
@@ -29,13 +29,13 @@ func TestCutAndMerge(t *testing.T) {
 		for _, h := range hashes {
 			tab.Charge(unknown, h, now, Row{5, now, 0}, 0)
 		}
-		taken, told := map[modelID]int64{}, map[modelID]int64{}
+		taken, told := map[limitKey]int64{}, map[limitKey]int64{}
 		take := func(tab *Table, l *Limit, h uint64) {
 			if n := rnd.Int64N(4); l.Def().Kind != Unknown && tab.Take(l, h, now, n).OK {
-				taken[modelID{l, h}] += n
+				taken[limitKey{l, h}] += n
 			}
 		}
-		tell := func(l *Limit, h uint64, r Row) { told[modelID{l, h}] += r.N }
+		tell := func(l *Limit, h uint64, r Row) { told[limitKey{l, h}] += r.N }
 		for l := range limits {
 			for _, h := range hashes {
 				take(tab, l, h)
@@ -52,14 +52,14 @@ func TestCutAndMerge(t *testing.T) {
 				if s.Hash>>60 != c {
 					t.Fatalf("key %x in the cut of %x", s.Hash, c)
 				}
-				if id := (modelID{l, s.Hash}); told[id] != taken[id] {
+				if id := (limitKey{l, s.Hash}); told[id] != taken[id] {
 					t.Fatalf("cut with %d told of %d", told[id], taken[id])
 				}
 				k := *s
 				k.Log = slices.Clone(s.Log)
 				other.Merge(limits[l], now, Other{Saved: &k, As: l.Def()})
 			})
-			check(t, tab)
+			checkInvariants(t, tab)
 		}
 		tab.Drain(false, func(l *Limit, h uint64, r Row) {
 			tell(l, h, r)
@@ -67,7 +67,7 @@ func TestCutAndMerge(t *testing.T) {
 		})
 		for l, m := range limits {
 			for _, h := range hashes {
-				if id := (modelID{l, h}); told[id] != taken[id] {
+				if id := (limitKey{l, h}); told[id] != taken[id] {
 					t.Errorf("%v: told %d of %d", l.Def().Kind, told[id], taken[id])
 				}
 				if got, want := other.Peek(m, h, now, 5), tab.Peek(l, h, now, 5); got != want {
@@ -76,11 +76,11 @@ func TestCutAndMerge(t *testing.T) {
 			}
 		}
 		u := other.Lookup(9)
-		learn(t, other, 9, def(50, 1000*second, 50))
+		learn(t, other, 9, tokenBucket(50, 1000*second, 50))
 		if got := other.Peek(u, hashes[0], now, 0).Remaining; got != 45 {
 			t.Errorf("got %d left of a limit learned later, want 45", got)
 		}
-		check(t, other)
+		checkInvariants(t, other)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestCutAndMerge(t *testing.T) {
 // unsent.
 func TestMergeAddsWhatIsNotInIt(t *testing.T) {
 	const now = 1005 * second
-	for name, d := range kinds(50, 1000*second) {
+	for name, d := range allAlgorithms(50, 1000*second) {
 		donor, tab := New(Config{Record: true}), New(Config{Record: true})
 		l, m := define(t, donor, name, d), define(t, tab, name, d)
 		donor.Take(l, 7, now, 10) // 4 of it ours, told before
@@ -97,7 +97,7 @@ func TestMergeAddsWhatIsNotInIt(t *testing.T) {
 		tab.Drain(false, func(_ *Limit, _ uint64, r Row) { r.N -= 4; more = append(more, r) })
 		tab.Take(m, 7, now, 2)
 		merge := func() {
-			donor.Cut(now, 0, math.MaxUint64, noNews, func(_ *Limit, s *Saved) { tab.Merge(m, now, Other{Saved: s, As: l.Def(), More: more}) })
+			donor.Cut(now, 0, math.MaxUint64, discardDelta, func(_ *Limit, s *Saved) { tab.Merge(m, now, Other{Saved: s, As: l.Def(), More: more}) })
 		}
 		for range 2 {
 			merge()
@@ -105,27 +105,27 @@ func TestMergeAddsWhatIsNotInIt(t *testing.T) {
 				t.Errorf("%s: got %d left, want %d", name, got, want)
 			}
 		}
-		all, _, _ := drain(tab, false)
+		all, _, _ := flushDeltas(tab, false)
 		if len(all) != 1 || all[0].n != 2 {
 			t.Errorf("%s: got %v unsent, want 2 events", name, all)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 // A donor may have other definitions: what is used stays used.
 func TestMergeAcrossDefinitions(t *testing.T) {
 	const now = 1005 * second
-	for from, d := range kinds(50, 1000*second) {
-		for to, e := range kinds(40, 990*second) {
+	for from, d := range allAlgorithms(50, 1000*second) {
+		for to, e := range allAlgorithms(40, 990*second) {
 			donor, tab := New(Config{}), New(Config{})
 			l, m := define(t, donor, "a", d), define(t, tab, "a", e)
 			donor.Take(l, 7, now, 10)
-			donor.Cut(now, 0, math.MaxUint64, noNews, func(_ *Limit, s *Saved) { tab.Merge(m, now, Other{Saved: s, As: l.Def()}) })
+			donor.Cut(now, 0, math.MaxUint64, discardDelta, func(_ *Limit, s *Saved) { tab.Merge(m, now, Other{Saved: s, As: l.Def()}) })
 			if got := tab.Peek(m, 7, now, 0).Remaining; got < 29 || got > 31 {
 				t.Errorf("%s to %s: got %d left, want about 30", from, to, got)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		}
 	}
 }
@@ -136,10 +136,10 @@ func TestMergeAcrossDefinitions(t *testing.T) {
 func TestCutFlushesSpilledDeltas(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{Record: true})
-	l := define(t, tab, "a", kinds(50, 1000*second)["log"])
+	l := define(t, tab, "a", allAlgorithms(50, 1000*second)["log"])
 	mark := tab.Mark(l, now)
 	tab.Take(l, 7, now, 3)
-	tab.Drain(false, noNews)
+	tab.Drain(false, discardDelta)
 	tab.Refund(l, 7, now+1, 3, mark)
 	tab.Sweep(now+2, 1<<16, nil)
 	told := int64(0)
@@ -148,28 +148,28 @@ func TestCutFlushesSpilledDeltas(t *testing.T) {
 	if told != -3 {
 		t.Errorf("got %d told, want -3", told)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // Keys finds every key of a range once, including idle ones.
 func TestKeys(t *testing.T) {
 	for _, most := range []int{1000, 200_000} { // one shard, and many
 		tab := New(Config{Record: true, MaxKeys: most})
-		a, b := define(t, tab, "a", def(50, second, 50)), define(t, tab, "b", fixed(50, second))
+		a, b := define(t, tab, "a", tokenBucket(50, second, 50)), define(t, tab, "b", fixed(50, second))
 		rnd := testkit.Rand(t)
 		const first, last = 1 << 62, 1<<63 + 5
-		want := make(map[modelID]int)
+		want := make(map[limitKey]int)
 		for range 300 {
 			h := rnd.Uint64()
 			for _, l := range []*Limit{a, b} {
 				if tab.Take(l, h, 0, 1); h >= first && h <= last {
-					want[modelID{l, h}] = 1
+					want[limitKey{l, h}] = 1
 				}
 			}
 		}
 		tab.Take(a, last, 0, 1)
-		want[modelID{a, last}] = 1
-		tab.Keys(first, last, func(l *Limit, h uint64) { want[modelID{l, h}]-- })
+		want[limitKey{a, last}] = 1
+		tab.Keys(first, last, func(l *Limit, h uint64) { want[limitKey{l, h}]-- })
 		if len(want) < 100 {
 			t.Fatalf("got %d keys, want many", len(want))
 		}
@@ -185,7 +185,7 @@ func TestKeys(t *testing.T) {
 // heard of, if all else here is known to be in what it has.
 func TestMergeOfNothing(t *testing.T) {
 	const now = 1005 * second
-	for name, d := range kinds(50, 1000*second) {
+	for name, d := range allAlgorithms(50, 1000*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		charge(tab, l, 7, now, 10, now, math.MaxInt64)
@@ -214,7 +214,7 @@ func TestMergeOfNothing(t *testing.T) {
 		if got := tab.Stats().Keys; got != 1 {
 			t.Errorf("%s: got %d keys, want no entry of one that has nothing", name, got)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 	tab := New(Config{})
 	u := learn(t, tab, 9, Def{})
@@ -222,7 +222,7 @@ func TestMergeOfNothing(t *testing.T) {
 	o := tab.Nothing(u, 7, now)
 	o.Exact = true
 	tab.Merge(u, now, o)
-	learn(t, tab, 9, def(50, 1000*second, 50))
+	learn(t, tab, 9, tokenBucket(50, 1000*second, 50))
 	if got := tab.Peek(u, 7, now, 0).Remaining; got != 50 {
 		t.Errorf("got %d left of a limit learned later, want 50", got)
 	}
@@ -232,7 +232,7 @@ func TestMergeOfNothing(t *testing.T) {
 // to be its.
 func TestMergeAddsWhatIsLackedHere(t *testing.T) {
 	const now = 1005 * second
-	for name, d := range kinds(50, 1000*second) {
+	for name, d := range allAlgorithms(50, 1000*second) {
 		for _, here := range []int64{20, 5} {
 			donor, tab := New(Config{}), New(Config{})
 			l, m := define(t, donor, name, d), define(t, tab, name, d)
@@ -243,7 +243,7 @@ func TestMergeAddsWhatIsLackedHere(t *testing.T) {
 				f := m.current.Load().frameAt(tab.Wall(now))
 				lack = []Row{{8, f.From, f.To - f.From}}
 			}
-			donor.Cut(now, 0, math.MaxUint64, noNews, func(_ *Limit, s *Saved) {
+			donor.Cut(now, 0, math.MaxUint64, discardDelta, func(_ *Limit, s *Saved) {
 				tab.Merge(m, now, Other{Saved: s, As: l.Def(), Lack: lack})
 			})
 			if got, want := tab.Peek(m, 7, now, 0).Remaining, 50-max(here, 6)-8; got != want {

@@ -14,9 +14,9 @@ import (
 // first is untouched, and nothing of it goes to peers.
 func TestTakeAllRefused(t *testing.T) {
 	tab := New(Config{Record: true})
-	a, b := define(t, tab, "a", def(1, second, 5)), define(t, tab, "b", def(1, second, 2))
+	a, b := define(t, tab, "a", tokenBucket(1, second, 5)), define(t, tab, "b", tokenBucket(1, second, 2))
 	tab.Take(b, 8, 0, 2)
-	drain(tab, false)
+	flushDeltas(tab, false)
 	into := make([]Result, 2)
 	for range 3 {
 		if tab.TakeAll([]Ask{{a, 7, 1}, {b, 8, 1}}, 0, into) {
@@ -30,7 +30,7 @@ func TestTakeAllRefused(t *testing.T) {
 	if got := tab.Stats().Keys; got != 1 {
 		t.Errorf("%d keys, want 1", got)
 	}
-	if all, _, _ := drain(tab, false); len(all) > 0 {
+	if all, _, _ := flushDeltas(tab, false); len(all) > 0 {
 		t.Errorf("news %v, want none", all)
 	}
 	if allowed, denied := a.Counts(); allowed != 0 || denied != 0 {
@@ -39,7 +39,7 @@ func TestTakeAllRefused(t *testing.T) {
 	if allowed, denied := b.Counts(); allowed != 2 || denied != 3 {
 		t.Errorf("b: %d allowed, %d denied, want 2 and 3", allowed, denied)
 	}
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 func TestTakeAll(t *testing.T) {
@@ -76,7 +76,7 @@ func TestTakeAll(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: true})
 			limits := []*Limit{
-				define(t, tab, "a", def(1, second, 10)), define(t, tab, "b", def(1, second, 5)),
+				define(t, tab, "a", tokenBucket(1, second, 10)), define(t, tab, "b", tokenBucket(1, second, 5)),
 				define(t, tab, "c", Def{Kind: Unlimited}), define(t, tab, "d", Def{Kind: Blocked}), learn(t, tab, 5, Def{}),
 			}
 			asks := make([]Ask, len(c.asks))
@@ -94,10 +94,10 @@ func TestTakeAll(t *testing.T) {
 			if !slices.Equal(left, c.left) {
 				t.Errorf("then remain %v, want %v", left, c.left)
 			}
-			if all, _, _ := drain(tab, false); !c.ok && len(all) > 0 {
+			if all, _, _ := flushDeltas(tab, false); !c.ok && len(all) > 0 {
 				t.Errorf("refused, and news %v", all)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		})
 	}
 }
@@ -113,7 +113,7 @@ func TestTakeAllIsTakes(t *testing.T) {
 			cfg.MaxKeys = 5000
 		}
 		tab := New(cfg)
-		limits := []*Limit{define(t, tab, "a", def(1, second, 20)), define(t, tab, "b", def(7, hour, 50))}
+		limits := []*Limit{define(t, tab, "a", tokenBucket(1, second, 20)), define(t, tab, "b", tokenBucket(7, hour, 50))}
 		sum, told, now := int64(0), int64(0), int64(0)
 		emit := func(_ *Limit, _ uint64, r Row) { told += r.N }
 		for range 10_000 {
@@ -158,14 +158,14 @@ func TestTakeAllIsTakes(t *testing.T) {
 		if over := tab.Stats().Overflowed; (over > 0) != (cfg.MaxKeys == 30) {
 			t.Errorf("seed %d: %d overflowed of %d keys", seed, over, cfg.MaxKeys)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 // The optimistic path gives the results and deltas of the general one, also when it rolls back
 // several takes of one key.
 func TestTakeAllFastAgainstGeneral(t *testing.T) {
-	for name, d := range kinds(40, 40*second) {
+	for name, d := range allAlgorithms(40, 40*second) {
 		rnd := testkit.Rand(t)
 		fast := define(t, New(Config{Record: true, MaxKeys: 4000}), "x", d)
 		general := define(t, New(Config{Record: true, MaxKeys: 4000}), "x", d)
@@ -174,7 +174,7 @@ func TestTakeAllFastAgainstGeneral(t *testing.T) {
 			now += rnd.Int64N(second)
 			var a, b []Ask
 			for range 1 + rnd.IntN(maxFastTakes) {
-				hash, n := mix(rnd.IntN(5)), max(rnd.Int64N(3), 1)
+				hash, n := keyHash(rnd.IntN(5)), max(rnd.Int64N(3), 1)
 				a, b = append(a, Ask{fast, hash, n}), append(b, Ask{general, hash, n})
 			}
 			var got, want [maxFastTakes]Result
@@ -185,13 +185,13 @@ func TestTakeAllFastAgainstGeneral(t *testing.T) {
 			}
 			if rnd.IntN(10) == 0 {
 				urgentOnly := rnd.IntN(2) == 0
-				got, _, _ := drain(fast.table, urgentOnly)
-				want, _, _ := drain(general.table, urgentOnly)
-				if !slices.EqualFunc(got, want, func(a, b news) bool { return a.hash == b.hash && a.n == b.n && a.start == b.start }) {
+				got, _, _ := flushDeltas(fast.table, urgentOnly)
+				want, _, _ := flushDeltas(general.table, urgentOnly)
+				if !slices.EqualFunc(got, want, func(a, b delta) bool { return a.hash == b.hash && a.n == b.n && a.start == b.start }) {
 					t.Fatalf("%s, step %d: flushed %v, want %v", name, step, got, want)
 				}
 			}
 		}
-		check(t, fast.table)
+		checkInvariants(t, fast.table)
 	}
 }

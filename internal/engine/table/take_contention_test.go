@@ -8,7 +8,7 @@ import (
 // A yield is not usage: another node could never take it back.
 func TestYieldStaysLocal(t *testing.T) {
 	tab := New(Config{Record: true, MaxKeys: 3000})
-	l, hash := define(t, tab, "a", def(100, second, 100)), mix(1)
+	l, hash := define(t, tab, "a", tokenBucket(100, second, 100)), keyHash(1)
 	tab.Take(l, hash, 0, 100)
 	tab.Watch(Key{l, hash}, 0, func(Contention) (int64, bool) { return second / 2, true })
 

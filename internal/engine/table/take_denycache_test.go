@@ -14,9 +14,9 @@ import (
 
 // deniedOften returns a table with a key in the deny cache. Its bucket of 10 per hour is
 // empty at time 0.
-func deniedOften(t *testing.T) (tab *Table, l *Limit, hash uint64, s *shard) {
+func cachedHourlyKey(t *testing.T) (tab *Table, l *Limit, hash uint64, s *shard) {
 	tab = New(Config{Record: true, MaxKeys: 1000})
-	l = define(t, tab, "x", def(10, hour, 10))
+	l = define(t, tab, "x", tokenBucket(10, hour, 10))
 	hash = l.Hash("ann")
 	s = tab.shard(hash)
 	if !tab.Take(l, hash, 0, 10).OK {
@@ -34,7 +34,7 @@ func deniedOften(t *testing.T) (tab *Table, l *Limit, hash uint64, s *shard) {
 // A cached key is denied while another goroutine holds the lock, and every denial is
 // counted.
 func TestRefusedWithoutTheLock(t *testing.T) {
-	tab, l, hash, s := deniedOften(t)
+	tab, l, hash, s := cachedHourlyKey(t)
 	s.mu.Mutex.Lock()
 	for _, n := range []int64{1, 2, 11, math.MaxInt64} {
 		got := tab.Take(l, hash, hour/20, n)
@@ -57,7 +57,7 @@ func TestRefusedWithoutTheLock(t *testing.T) {
 
 // With concurrent denials and refunds of one key, each refunded event is allowed once.
 func TestRefusalsBesideRefunds(t *testing.T) {
-	tab, l, hash, _ := deniedOften(t)
+	tab, l, hash, _ := cachedHourlyKey(t)
 	var given, got, refused atomic.Int64
 	var takers, giver sync.WaitGroup
 	stop := make(chan struct{})
@@ -100,7 +100,7 @@ func TestRefusalsBesideRefunds(t *testing.T) {
 // cachedKey returns a table with one key that was denied often enough to be cached.
 func cachedKey(t *testing.T) (tab *Table, l *Limit, s *shard) {
 	tab = New(Config{Record: true})
-	l = define(t, tab, "x", def(1, second, 10))
+	l = define(t, tab, "x", tokenBucket(1, second, 10))
 	s = tab.shard(7)
 	tab.Take(l, 7, 0, 10)
 	for i := range 2 * denyStreak {
@@ -136,7 +136,7 @@ func TestDenyCache(t *testing.T) {
 		{"a charge of another key", func(tab *Table, l *Limit) { charge(tab, l, 8, 1, 3, 0, 100*second) }, 5, 1, false},
 		{"a refund", func(tab *Table, l *Limit) { tab.Refund(l, 7, 1, 3, Row{}) }, 5, 1, false},
 		{"a ban", func(tab *Table, l *Limit) { _ = tab.Ban(l, 7, 1, 99*second) }, 5, 1, false},
-		{"a drain", func(tab *Table, l *Limit) { tab.Drain(false, noNews) }, 5, 1, false},
+		{"a drain", func(tab *Table, l *Limit) { tab.Drain(false, discardDelta) }, 5, 1, false},
 		{"a sweep", func(tab *Table, l *Limit) { tab.Sweep(1, len(tab.shards), nil) }, 5, 1, false},
 		{"all of two", func(tab *Table, l *Limit) { tab.TakeAll([]Ask{{l, 7, 1}, {l, 8, 1}}, 1, make([]Result, 2)) }, 5, 1, false},
 		{"another key", func(tab *Table, l *Limit) { tab.Take(l, 8, 1, 1) }, 5, 1, false},
@@ -161,7 +161,7 @@ func TestDenyCache(t *testing.T) {
 		if a, d := l2.Counts(); allowed != a || denied != d {
 			t.Errorf("%s: counted %d and %d, by the lock %d and %d", c.name, allowed, denied, a, d)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -169,12 +169,12 @@ func TestDenyCache(t *testing.T) {
 // a redefinition.
 func TestDenyCacheIsPerDefinition(t *testing.T) {
 	first, _, _ := cachedKey(t)
-	other := define(t, first, "other", def(1, second, 10))
+	other := define(t, first, "other", tokenBucket(1, second, 10))
 	if r := first.Take(other, 7, 0, 1); !r.OK {
 		t.Errorf("another limit: got %+v", r)
 	}
 	tab, l, _ := cachedKey(t)
-	define(t, tab, "x", def(10, second, 20))
+	define(t, tab, "x", tokenBucket(10, second, 20))
 	if r := tab.Take(l, 7, 0, 1); !r.OK {
 		t.Errorf("a wider limit: got %+v", r)
 	}
@@ -184,7 +184,7 @@ func TestDenyCacheIsPerDefinition(t *testing.T) {
 func TestDenyCacheWithStalledCaller(t *testing.T) {
 	const later = 1 << 60
 	tab := New(Config{})
-	l := define(t, tab, "x", def(1, second, 10))
+	l := define(t, tab, "x", tokenBucket(1, second, 10))
 	tab.Take(l, 7, later, 10)
 	for range 2 * denyStreak {
 		tab.Take(l, 7, later, 1)
@@ -203,7 +203,7 @@ func TestDenyCacheWithStalledCaller(t *testing.T) {
 // With concurrent takes, charges and refunds, no take exceeds the budget and each denial
 // is counted once.
 func TestDenyCacheConcurrent(t *testing.T) {
-	for name, d := range cachedKinds(10, 10*hour) {
+	for name, d := range cachedAlgorithms(10, 10*hour) {
 		t.Run(name, func(t *testing.T) { testDenyCacheConcurrent(t, d) })
 	}
 }
@@ -245,8 +245,8 @@ func testDenyCacheConcurrent(t *testing.T, d Def) {
 }
 
 // cachedKinds returns a limit of each kind that the deny cache holds.
-func cachedKinds(events, per int64) map[string]Def {
-	defs := kinds(events, per)
+func cachedAlgorithms(events, per int64) map[string]Def {
+	defs := allAlgorithms(events, per)
 	delete(defs, "log")
 	return defs
 }
@@ -255,7 +255,7 @@ func cachedKinds(events, per int64) map[string]Def {
 func TestDenyCacheAgainstLockedPath(t *testing.T) {
 	const day = 24 * hour
 	defs := []Def{
-		fixed(10, day), sliding(10, day), sliding(13, day), sliding(10, day/2), def(10, day, 10),
+		fixed(10, day), sliding(10, day), sliding(13, day), sliding(10, day/2), tokenBucket(10, day, 10),
 		{Kind: Window, Window: window.NewCalendar(10, window.Day, nil), Shared: true},
 	}
 	seed := testkit.Seed(t)
@@ -297,7 +297,7 @@ func TestDenyCacheAgainstLockedPath(t *testing.T) {
 				case 13:
 					tab.StepWall(now, shift)
 				case 14:
-					return told(tab)[modelID{l, hash}]
+					return flushByKey(tab)[limitKey{l, hash}]
 				case 15, 16, 17, 18:
 					return tab.Banned(l, hash, now)
 				default:
@@ -322,13 +322,13 @@ func TestDenyCacheAgainstLockedPath(t *testing.T) {
 		if hits := cached.cachedDenials.Load().load(); hits < denied/4 {
 			t.Errorf("definition %d: the cache served only %d of %d denied events", i, hits, denied)
 		}
-		check(t, cached.table)
+		checkInvariants(t, cached.table)
 	}
 }
 
 // While cluster time jumps by whole windows, an exhausted key always gets the same denial.
 func TestDenyCacheDuringClockSteps(t *testing.T) {
-	for name, d := range cachedKinds(10, hour) {
+	for name, d := range cachedAlgorithms(10, hour) {
 		tab := New(Config{MaxKeys: 100})
 		l := define(t, tab, "x", d)
 		tab.Take(l, 7, 0, 10)

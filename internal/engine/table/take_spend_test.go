@@ -8,7 +8,7 @@ import (
 // What a store has admitted is charged although it does not fit, told once, and debt that
 // waiting pays off.
 func TestSpendIsNeverRefused(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: true})
 			l := define(t, tab, name, d)
@@ -25,7 +25,7 @@ func TestSpendIsNeverRefused(t *testing.T) {
 			if got := l.Exceeded(); got != 3 {
 				t.Errorf("exceeded by %d, want 3", got)
 			}
-			if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, map[Row]int64{tab.Mark(l, now): 13}) {
+			if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{tab.Mark(l, now): 13}) {
 				t.Errorf("told %v, want 13 events", got)
 			}
 			if r := tab.Take(l, 7, now, 1); r.OK || r.RetryAfter <= 0 || !tab.Take(l, 7, now+r.RetryAfter, 1).OK {
@@ -34,14 +34,14 @@ func TestSpendIsNeverRefused(t *testing.T) {
 			if allowed, denied := l.Counts(); allowed != 14 || denied != 1 {
 				t.Errorf("counted %d, %d, want 14 allowed and 1 denied", allowed, denied)
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		})
 	}
 }
 
 // A fail-open fallback spends beyond the limit and relies on Used to report a ban.
 func TestSpendThenBan(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		now := 100 * second
@@ -62,27 +62,27 @@ func TestSpendThenBan(t *testing.T) {
 		if allowed, denied := l.Counts(); allowed != 16 || denied != 1 {
 			t.Errorf("%s: counted %d, %d, want 16 allowed and 1 denied", name, allowed, denied)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 // A hold is told by its record: Spend of one leaves nothing unsent.
 func TestSpendWithoutReplication(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		tab.Spend(l, 7, 100*second, 4, false)
 		tab.Spend(l, 7, 100*second, 40, false)
-		if got := told(tab); len(got) != 0 {
+		if got := flushByKey(tab); len(got) != 0 {
 			t.Errorf("%s: told %v, want nothing", name, got)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 // What is given back of more than the limit held is no more than was used.
 func TestSpendAndRefund(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		mark := tab.Mark(l, 100*second)
@@ -93,14 +93,14 @@ func TestSpendAndRefund(t *testing.T) {
 		if used, _ := tab.Used(l, 7, 100*second); used != 9 {
 			t.Errorf("%s: %d used, want 9", name, used)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
 // A key without room is charged on the overflow entry; limits without keys only count.
 func TestSpendWhereThereIsNoEntry(t *testing.T) {
 	tab := New(Config{MaxKeys: 1, Record: true})
-	l := define(t, tab, "a", def(10, 10*second, 10))
+	l := define(t, tab, "a", tokenBucket(10, 10*second, 10))
 	tab.Spend(l, 1, 0, 10, true)
 	tab.Spend(l, 2, 0, 3, true)
 	if got := tab.Stats().Overflowed; got != 1 {
@@ -117,7 +117,7 @@ func TestSpendWhereThereIsNoEntry(t *testing.T) {
 
 // TakeBelow takes up to its threshold, and past it changes nothing.
 func TestTakeBelow(t *testing.T) {
-	for name, d := range kinds(10, 10*second) {
+	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		now := 100 * second
@@ -139,6 +139,6 @@ func TestTakeBelow(t *testing.T) {
 		if _, ban := tab.Used(l, 7, now); ban != second {
 			t.Errorf("%s: banned for %d", name, ban)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }

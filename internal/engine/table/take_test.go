@@ -8,7 +8,7 @@ import (
 )
 
 // take is one line of a table of takes of one key.
-type take struct {
+type takeStep struct {
 	now, n int64
 	want   Result
 }
@@ -17,9 +17,9 @@ func TestTake(t *testing.T) {
 	const never = bucket.Never
 	for name, c := range map[string]struct {
 		def   Def
-		takes []take
+		takes []takeStep
 	}{
-		"3 per second": {def(3, 3*second, 3), []take{
+		"3 per second": {tokenBucket(3, 3*second, 3), []takeStep{
 			{0, 1, Result{true, 2, 0, second}},
 			{0, 2, Result{true, 0, 0, 3 * second}},
 			{0, 1, Result{false, 0, second, 3 * second}},
@@ -29,26 +29,26 @@ func TestTake(t *testing.T) {
 			{10 * second, 3, Result{true, 0, 0, 3 * second}},
 		}},
 		// Nothing changes, and the next take of 1 passes.
-		"first more than the burst": {def(1, second, 5), []take{
+		"first more than the burst": {tokenBucket(1, second, 5), []takeStep{
 			{0, 6, Result{false, 5, never, 0}},
 			{0, math.MaxInt64, Result{false, 5, never, 0}},
 			{0, 1, Result{true, 4, 0, second}},
 			{0, 6, Result{false, 4, never, second}},
 		}},
 		// Idle for ten years; costs near the greatest number.
-		"ten years": {def(1, second, 2), []take{
+		"ten years": {tokenBucket(1, second, 2), []takeStep{
 			{0, 2, Result{true, 0, 0, 2 * second}},
 			{87600 * hour, 1, Result{true, 1, 0, second}},
 			{math.MaxInt64, 1, Result{false, 2, never, 0}},
 		}},
-		"great numbers": {def(math.MaxInt64, math.MaxInt64, math.MaxInt64), []take{
+		"great numbers": {tokenBucket(math.MaxInt64, math.MaxInt64, math.MaxInt64), []takeStep{
 			{0, 1 << 60, Result{true, 1 << 60, 0, 1 << 60}},
 			{0, math.MaxInt64, Result{false, 1 << 60, never, 1 << 60}},
 			{0, 1 << 60, Result{true, 0, 0, 1 << 61}},
 			{1, 1 << 60, Result{false, 1, 1<<60 - 1, 1<<61 - 1}},
 		}},
 		// Refusals do not extend the wait.
-		"hammering": {def(1, 10*second, 1), []take{
+		"hammering": {tokenBucket(1, 10*second, 1), []takeStep{
 			{0, 1, Result{true, 0, 0, 10 * second}},
 			{1 * second, 1, Result{false, 0, 9 * second, 9 * second}},
 			{5 * second, 1, Result{false, 0, 5 * second, 5 * second}},
@@ -57,20 +57,20 @@ func TestTake(t *testing.T) {
 			{10 * second, 1, Result{true, 0, 0, 10 * second}},
 		}},
 		// A fraction of an event a second.
-		"1 per 3 s": {def(1, 3*second, 1), []take{
+		"1 per 3 s": {tokenBucket(1, 3*second, 1), []takeStep{
 			{0, 1, Result{true, 0, 0, 3 * second}},
 			{3*second - 1, 1, Result{false, 0, 1, 1}},
 			{3 * second, 1, Result{true, 0, 0, 3 * second}},
 		}},
-		"unlimited": {Def{Kind: Unlimited}, []take{
+		"unlimited": {Def{Kind: Unlimited}, []takeStep{
 			{0, 1, Result{true, math.MaxInt64, 0, 0}},
 			{0, math.MaxInt64, Result{true, math.MaxInt64, 0, 0}},
 		}},
-		"blocked": {Def{Kind: Blocked}, []take{
+		"blocked": {Def{Kind: Blocked}, []takeStep{
 			{0, 1, Result{false, 0, never, 0}},
 			{0, 0, Result{false, 0, never, 0}},
 		}},
-		"a negative take is a peek": {def(1, second, 2), []take{
+		"a negative take is a peek": {tokenBucket(1, second, 2), []takeStep{
 			{0, 1, Result{true, 1, 0, second}},
 			{0, -5, Result{true, 1, 0, second}},
 			{0, math.MinInt64, Result{true, 1, 0, second}},
@@ -89,14 +89,14 @@ func TestTake(t *testing.T) {
 					t.Errorf("line %d: take of %d at %d = %+v, want %+v", i, k.n, k.now, got, k.want)
 				}
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		})
 	}
 }
 
 func TestRefusedAndPeekedInsertNothing(t *testing.T) {
 	tab := New(Config{Record: true})
-	l := define(t, tab, "x", def(1, second, 5))
+	l := define(t, tab, "x", tokenBucket(1, second, 5))
 	tab.Take(l, 1, 0, 6)
 	tab.Take(l, 2, 0, 0)
 	tab.Peek(l, 3, 0, 1)
@@ -105,7 +105,7 @@ func TestRefusedAndPeekedInsertNothing(t *testing.T) {
 	if got := tab.Stats().Keys; got != 0 {
 		t.Errorf("%d keys, want none", got)
 	}
-	if all, _, any := drain(tab, false); any || len(all) > 0 {
+	if all, _, any := flushDeltas(tab, false); any || len(all) > 0 {
 		t.Errorf("drained %v, want nothing", all)
 	}
 }
@@ -113,7 +113,7 @@ func TestRefusedAndPeekedInsertNothing(t *testing.T) {
 // TestSameKeyOfTwoLimits: not even a shared hash makes two limits share a budget.
 func TestSameKeyOfTwoLimits(t *testing.T) {
 	tab := New(Config{})
-	a, b := define(t, tab, "a", def(1, hour, 1)), define(t, tab, "b", def(1, hour, 1))
+	a, b := define(t, tab, "a", tokenBucket(1, hour, 1)), define(t, tab, "b", tokenBucket(1, hour, 1))
 	if a.Hash("key") == b.Hash("key") {
 		t.Error("the key hashes alike under both limits")
 	}
@@ -130,7 +130,7 @@ func TestSameKeyOfTwoLimits(t *testing.T) {
 
 func TestCounts(t *testing.T) {
 	tab := New(Config{})
-	a, b := define(t, tab, "a", def(1, hour, 5)), define(t, tab, "b", Def{Kind: Blocked})
+	a, b := define(t, tab, "a", tokenBucket(1, hour, 5)), define(t, tab, "b", Def{Kind: Blocked})
 	for hash := range uint64(100) {
 		hash *= 0x9e3779b97f4a7c15
 		tab.Take(a, hash, 0, 3) // admitted
@@ -161,7 +161,7 @@ func TestCounts(t *testing.T) {
 
 func TestHotPathAllocatesNothing(t *testing.T) {
 	tab := New(Config{Record: true})
-	l, m := define(t, tab, "x", def(1e9, second, 1e6)), define(t, tab, "y", def(1, hour, 1))
+	l, m := define(t, tab, "x", tokenBucket(1e9, second, 1e6)), define(t, tab, "y", tokenBucket(1, hour, 1))
 	now := int64(0)
 	asks := make([]Ask, maxStackTakes)
 	for i := range asks {
@@ -170,13 +170,13 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 	into := make([]Result, len(asks))
 	emit := func(*Limit, uint64, Row) {}
 	user := []Ask{}
-	for name, d := range kinds(1e6, hour) {
+	for name, d := range allAlgorithms(1e6, hour) {
 		k := define(t, tab, name, d)
 		if d.Kind != Log { // which grows
 			user = append(user, Ask{k, k.Hash("ann"), 1})
 		}
 	}
-	fix, log := define(t, tab, "fix", fixed(1e6, hour)), define(t, tab, "log", logging(1, hour))
+	fix, log := define(t, tab, "fix", fixed(1e6, hour)), define(t, tab, "log", slidingLog(1, hour))
 	mark := tab.Mark(fix, 0)
 	tab.Ban(l, l.Hash("banned"), 0, hour)
 	for name, f := range map[string]func(){

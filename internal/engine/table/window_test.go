@@ -13,9 +13,9 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 	const never = bucket.Never
 	for name, c := range map[string]struct {
 		def   Def
-		takes []take
+		takes []takeStep
 	}{
-		"fixed": {fixed(3, 10*second), []take{
+		"fixed": {fixed(3, 10*second), []takeStep{
 			{4 * second, 1, Result{true, 2, 0, 6 * second}},
 			{5 * second, 2, Result{true, 0, 0, 5 * second}},
 			{6 * second, 1, Result{false, 0, 4 * second, 4 * second}},
@@ -24,7 +24,7 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 			{10 * second, 1, Result{true, 2, 0, 10 * second}},
 			{10 * second, 0, Result{true, 2, 0, 10 * second}},
 		}},
-		"sliding": {sliding(4, 10*second), []take{
+		"sliding": {sliding(4, 10*second), []takeStep{
 			{5 * second, 4, Result{true, 0, 0, 12500000001}},
 			{9 * second, 1, Result{false, 0, second + 1, 8500000001}},
 			{10 * second, 1, Result{false, 0, 1, 7500000001}},
@@ -32,7 +32,7 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 			{12500000000, 1, Result{false, 0, 1, 7500000001}},
 			{12500000001, 1, Result{true, 0, 0, 12500000000}},
 		}},
-		"log": {logging(2, 10*second), []take{
+		"log": {slidingLog(2, 10*second), []takeStep{
 			{5 * second, 1, Result{true, 1, 0, 10 * second}},
 			{6 * second, 1, Result{true, 0, 0, 10 * second}},
 			{7 * second, 1, Result{false, 0, 8 * second, 9 * second}},
@@ -41,29 +41,29 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 			{15 * second, 1, Result{true, 0, 0, 10 * second}},
 		}},
 		// Nothing changes, and the next take of 1 passes.
-		"fixed, first more than the limit": {fixed(5, second), []take{
+		"fixed, first more than the limit": {fixed(5, second), []takeStep{
 			{0, 6, Result{false, 5, never, 0}},
 			{0, math.MaxInt64, Result{false, 5, never, 0}},
 			{0, 1, Result{true, 4, 0, second}},
 			{0, 6, Result{false, 4, never, second}},
 		}},
-		"log, first more than the limit": {logging(5, second), []take{
+		"log, first more than the limit": {slidingLog(5, second), []takeStep{
 			{0, 6, Result{false, 5, never, 0}},
 			{0, 1, Result{true, 4, 0, second}},
 			{0, 6, Result{false, 4, never, second}},
 		}},
 		// Idle for ten years; limits and costs near the greatest number.
-		"fixed, ten years": {fixed(math.MaxInt64, second), []take{
+		"fixed, ten years": {fixed(math.MaxInt64, second), []takeStep{
 			{0, math.MaxInt64 - 1, Result{true, 1, 0, second}},
 			{0, math.MaxInt64, Result{false, 1, second, second}},
 			{87600 * hour, math.MaxInt64, Result{true, 0, 0, second}},
 		}},
-		"log, ten years": {logging(math.MaxInt64, second), []take{
+		"log, ten years": {slidingLog(math.MaxInt64, second), []takeStep{
 			{0, math.MaxInt64 - 1, Result{true, 1, 0, second}},
 			{0, 2, Result{false, 1, second, second}},
 			{87600 * hour, math.MaxInt64, Result{true, 0, 0, second}},
 		}},
-		"sliding, ten years": {sliding(math.MaxInt64, second), []take{
+		"sliding, ten years": {sliding(math.MaxInt64, second), []takeStep{
 			{0, math.MaxInt64, Result{true, 0, 0, 2 * second}},
 			{87600 * hour, math.MaxInt64, Result{true, 0, 0, 2 * second}},
 		}},
@@ -81,14 +81,14 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 					t.Errorf("line %d: take of %d at %d = %+v, want %+v", i, k.n, k.now, got, k.want)
 				}
 			}
-			check(t, tab)
+			checkInvariants(t, tab)
 		})
 	}
 }
 
 // TestRefusalsLeaveNothing: neither an entry nor a log comes of a refused take.
 func TestRefusalsLeaveNothing(t *testing.T) {
-	for name, d := range kinds(5, second) {
+	for name, d := range allAlgorithms(5, second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		tab.Take(l, 1, 0, 6)
@@ -108,10 +108,10 @@ func TestRefusalsLeaveNothing(t *testing.T) {
 		if got := tab.Stats().Keys; got != 0 {
 			t.Errorf("%s: %d keys, want none", name, got)
 		}
-		if all, _, any := drain(tab, false); any {
+		if all, _, any := flushDeltas(tab, false); any {
 			t.Errorf("%s: drained %v, want nothing", name, all)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
@@ -120,12 +120,12 @@ func TestResetOfAFractionIsReplicated(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", sliding(4, 10*second))
 	tab.Take(l, 7, second, 1)
-	told(tab)
+	flushByKey(tab)
 	if got := tab.Reset(l, 7, 11*second); got != 0 {
 		t.Errorf("reset %d events, want 0", got)
 	}
 	want := map[Row]int64{{0, 0, 10 * second}: -1}
-	if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, want) {
+	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
 		t.Errorf("sent %v, want %v", got, want)
 	}
 }
@@ -148,7 +148,7 @@ func TestWall(t *testing.T) {
 		t.Errorf("refused in the next window: %+v", got)
 	}
 	want := map[Row]int64{{0, 1000 * hour, 10 * second}: 3, {0, 1000*hour + 10*second, 10 * second}: 3}
-	if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, want) {
+	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
 		t.Errorf("told %v, want %v", got, want)
 	}
 	tab.SetWall(math.MaxInt64)
@@ -157,13 +157,13 @@ func TestWall(t *testing.T) {
 	tab.Charge(l, 7, math.MinInt64, Row{1, 0, second}, 0)
 	tab.Charge(l, 7, 0, Row{1, math.MinInt64, math.MaxInt64}, 0)
 	tab.Charge(l, 7, 0, Row{1, math.MaxInt64, 0}, 0)
-	check(t, tab)
+	checkInvariants(t, tab)
 }
 
 // TestWallSteps: in a window, a clock that steps back mints nothing and locks
 // nobody out; what is unsent is told as of the window it counts in now.
 func TestWallSteps(t *testing.T) {
-	for name, d := range map[string]Def{"fixed": fixed(10, minutes), "sliding": sliding(10, minutes)} {
+	for name, d := range map[string]Def{"fixed": fixed(10, minute), "sliding": sliding(10, minute)} {
 		tab := New(Config{Record: true})
 		tab.SetWall(100 * hour)
 		l := define(t, tab, name, d)
@@ -172,21 +172,21 @@ func TestWallSteps(t *testing.T) {
 		if got := tab.Take(l, 7, 0, 1); got.OK {
 			t.Errorf("%s: admitted after the clock went back: %+v", name, got)
 		}
-		if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 92 * hour, minutes}: 10}) {
+		if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 92 * hour, minute}: 10}) {
 			t.Errorf("%s: told %v, want 10 events of the window at 92 h", name, got)
 		}
-		if got := tab.Take(l, 7, 2*minutes, 1); !got.OK {
+		if got := tab.Take(l, 7, 2*minute, 1); !got.OK {
 			t.Errorf("%s: still refused two windows later: %+v", name, got)
 		}
 		tab.SetWall(92*hour + 11*second) // forward, in the same window
-		if got := tab.Peek(l, 7, 2*minutes, 0); got.Remaining != 9 {
+		if got := tab.Peek(l, 7, 2*minute, 0); got.Remaining != 9 {
 			t.Errorf("%s: %d remain after a step forward, want 9", name, got.Remaining)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 }
 
-const minutes = 60 * second
+const minute = 60 * second
 
 // TestRows: what is unsent is told once, in the window in which it was spent.
 func TestRows(t *testing.T) {
@@ -195,11 +195,11 @@ func TestRows(t *testing.T) {
 	at := func(start int64) Row { return Row{0, start * second, 10 * second} }
 	expect := func(what string, want map[Row]int64) {
 		t.Helper()
-		got := told(tab)[modelID{l, 7}]
+		got := flushByKey(tab)[limitKey{l, 7}]
 		if !maps.Equal(got, want) {
 			t.Errorf("%s: told %v, want %v", what, got, want)
 		}
-		check(t, tab)
+		checkInvariants(t, tab)
 	}
 	tab.Take(l, 7, 5*second, 3)
 	tab.Take(l, 7, 12*second, 4)
@@ -227,13 +227,13 @@ func TestRows(t *testing.T) {
 // events are given back; it stays between 0 and the limit.
 func TestRemainingNeverRises(t *testing.T) {
 	tab := New(Config{})
-	l := define(t, tab, "x", fixed(10, minutes))
+	l := define(t, tab, "x", fixed(10, minute))
 	last := int64(10)
 	for i := range int64(60) {
 		n := i % 4
 		got := tab.Take(l, 7, i*second, n).Remaining
 		if i%7 == 0 {
-			tab.Charge(l, 7, i*second, Row{i % 3, 0, minutes}, 0)
+			tab.Charge(l, 7, i*second, Row{i % 3, 0, minute}, 0)
 			got = tab.Peek(l, 7, i*second, 0).Remaining
 		}
 		if got > last || got < 0 {
@@ -255,19 +255,19 @@ func TestShortWindowsAreDropped(t *testing.T) {
 		tab.Take(l, 7, i*second/1000, 2)
 	}
 	want := map[Row]int64{{0, 3 * second / 1000, second / 1000}: 2, {0, 4 * second / 1000, second / 1000}: 2}
-	if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, want) {
+	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
 		t.Errorf("told %v, want %v", got, want)
 	}
 }
 
 func TestFramesAreKept(t *testing.T) {
-	v := newVersion(fixed(1, minutes), 0, false)
+	v := newVersion(fixed(1, minute), 0, false)
 	for _, wall := range []int64{0, 59 * second, 60 * second, 59 * second, 61 * second, -1, 3 * hour, 60 * second} {
 		if got, want := v.frameAt(wall), v.Window.Frame(wall); got != want {
 			t.Errorf("frameAt(%d) = %v, want %v", wall, got, want)
 		}
 	}
-	if newVersion(sliding(1, minutes), 0, false).fixed || !v.fixed {
+	if newVersion(sliding(1, minute), 0, false).fixed || !v.fixed {
 		t.Error("what is fixed is taken for sliding, or the other way round")
 	}
 	if day := newVersion(Def{Kind: Window, Window: window.NewCalendar(1, window.Day, nil)}, 0, false); !day.fixed {
