@@ -7,23 +7,24 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// cluster is a few tables that tell each other what they spend, late and out of order.
+// cluster is a few tables that replicate their usage to each other, late and out of order.
 type cluster struct {
 	tables   []*Table
-	limits   [][]*Limit
+	limits   [][]*Limit // by table, then by definition
 	inFlight []update
 	rnd      *rand.Rand
 	now      int64
 }
 
+// update is a delta on its way to a table.
 type update struct {
-	to, limit int
+	to, limit int // indexes into cluster.limits
 	hash      uint64
 	Row
-	due int64
+	due int64 // when it arrives
 }
 
-// send queues a table's delta, or the amount of a record, for the other tables.
+// send queues a delta for every other table, each with a random delay of up to 2 s.
 func (c *cluster) send(from, limit int, hash uint64, r Row) {
 	for to := range c.tables {
 		if to != from {
@@ -32,6 +33,7 @@ func (c *cluster) send(from, limit int, hash uint64, r Row) {
 	}
 }
 
+// flush sends a table's unsent deltas: at random, either all or only the urgent ones.
 func (c *cluster) flush(from int) {
 	c.tables[from].Drain(c.rnd.IntN(2) == 0, func(l *Limit, hash uint64, r Row) {
 		for i := range c.limits[from] {
@@ -42,14 +44,15 @@ func (c *cluster) flush(from int) {
 	})
 }
 
+// deliver applies the updates that are due.
 func (c *cluster) deliver() {
 	kept := c.inFlight[:0]
-	for _, m := range c.inFlight {
-		if m.due > c.now {
-			kept = append(kept, m)
+	for _, u := range c.inFlight {
+		if u.due > c.now {
+			kept = append(kept, u)
 			continue
 		}
-		c.tables[m.to].Charge(c.limits[m.to][m.limit], m.hash, c.now, m.Row, 0)
+		c.tables[u.to].Charge(c.limits[u.to][u.limit], u.hash, c.now, u.Row, 0)
 	}
 	c.inFlight = kept
 }
@@ -114,12 +117,12 @@ func TestTablesAgree(t *testing.T) {
 			done = done[:0]
 		}
 		if refunded < 100 {
-			t.Errorf("seed %d: only %d events came back", seed, refunded)
+			t.Errorf("seed %d: refunded %d events, want at least 100", seed, refunded)
 		}
 	}
 }
 
-// settle delivers all updates, and compares the tables.
+// checkConverged flushes and delivers all updates, and checks that the tables agree on every key.
 func (c *cluster) checkConverged(t *testing.T, seed uint64) {
 	t.Helper()
 	for range c.tables {
@@ -140,7 +143,7 @@ func (c *cluster) checkConverged(t *testing.T, seed uint64) {
 			want := c.tables[0].countAndRemaining(c.limits[0][j], keyHash(k), c.now)
 			for i, tab := range c.tables[1:] {
 				if got := tab.countAndRemaining(c.limits[i+1][j], keyHash(k), c.now-int64(i+1)*second/4); got != want {
-					t.Fatalf("seed %d: limit %d key %d: table %d says %v, table 0 %v", seed, j, k, i+1, got, want)
+					t.Fatalf("seed %d: limit %d key %d: table %d has %v, want table 0's %v", seed, j, k, i+1, got, want)
 				}
 			}
 		}
@@ -150,7 +153,7 @@ func (c *cluster) checkConverged(t *testing.T, seed uint64) {
 	}
 }
 
-// windowed is what a table has counted of a key in the window of now, and what remains.
+// countAndRemaining returns a key's count in the current window, and its remaining events.
 func (t *Table) countAndRemaining(l *Limit, hash uint64, now int64) [2]int64 {
 	left := t.Peek(l, hash, now, 0).Remaining
 	s := t.shard(hash)

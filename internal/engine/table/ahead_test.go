@@ -13,7 +13,7 @@ func TestDeltaAheadOverABoundary(t *testing.T) {
 		var got []Row
 		tab.Drain(false, func(_ *Limit, _ uint64, r Row) { got = append(got, r) })
 		if want := (Row{3, 100 * second, 10 * second}); len(got) != 1 || got[0] != want {
-			t.Errorf("%s: told %v, want %v", name, got, want)
+			t.Errorf("%s: flushed %v, want %v", name, got, want)
 		}
 	}
 }

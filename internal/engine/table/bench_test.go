@@ -15,14 +15,14 @@ import (
 )
 
 // The benchmarks time a take as a node makes it, with the hash of its key and one
-// reading of the clock, against Allow of as many limiters of x/time/rate. Both run
-// by turns, a few milliseconds each, and the figure that counts is the median of the
-// ratios of neighbouring turns: ×xtimerate.
+// reading of the clock, against Allow of as many limiters of x/time/rate. The two
+// alternate in rounds of a few milliseconds, and the main result is the median of the
+// ratios of neighbouring rounds: ×xtimerate.
 
-// turn is how many operations are timed together.
+// opsPerRound is how many operations are timed together.
 const opsPerRound = 20_000
 
-// versus times ours against theirs; each does n operations.
+// versusXTimeRate times ours against theirs, which uses x/time/rate. Each does n operations.
 func versusXTimeRate(b *testing.B, ours, theirs func(n int)) {
 	b.Helper()
 	reportRatio(b, "×xtimerate", ours, theirs)
@@ -34,6 +34,8 @@ func versusHotKey(b *testing.B, ours func(n int)) {
 	reportRatio(b, "×hot-key", ours, hotKeyTakes(b, tokenBucket(1e9, second, 1e6)))
 }
 
+// reportRatio alternates rounds of ours and theirs, and reports the median ratio of their times as
+// unit.
 func reportRatio(b *testing.B, unit string, ours, theirs func(n int)) {
 	b.Helper()
 	b.ReportAllocs()
@@ -49,13 +51,14 @@ func reportRatio(b *testing.B, unit string, ours, theirs func(n int)) {
 	b.ReportMetric(ratios[len(ratios)/2], unit)
 }
 
+// timed returns the duration of one round of f.
 func timed(f func(n int)) time.Duration {
 	start := time.Now()
 	f(opsPerRound)
 	return time.Since(start)
 }
 
-// twice splits the operations between two goroutines.
+// inTwoGoroutines splits the operations between two goroutines.
 func inTwoGoroutines(f func(n int)) func(n int) {
 	return func(n int) {
 		var wg sync.WaitGroup
@@ -66,6 +69,7 @@ func inTwoGoroutines(f func(n int)) func(n int) {
 	}
 }
 
+// allowCalls returns a function that calls l.Allow n times.
 func allowCalls(l *rate.Limiter) func(n int) {
 	return func(n int) {
 		for range n {
@@ -81,7 +85,7 @@ var (
 	denyingLimiter  = rate.NewLimiter(1e-9, 1)
 )
 
-// hot makes takes of one key.
+// hotKeyTakes returns a function that makes n takes of one key.
 func hotKeyTakes(b *testing.B, d Def) func(n int) {
 	tab := New(Config{Record: true})
 	tab.SetNodes(3)
@@ -112,8 +116,8 @@ func BenchmarkDeniedParallel(b *testing.B) {
 	versusXTimeRate(b, inTwoGoroutines(hotKeyTakes(b, tokenBucket(1, 1000*hour, 1))), inTwoGoroutines(allowCalls(denyingLimiter)))
 }
 
-// BenchmarkMillionKeys takes from a million live keys, chosen at random, and drains
-// what is to be told as often as a node does.
+// BenchmarkMillionKeys takes from a million live keys, chosen at random, and flushes as often as a
+// node does.
 func BenchmarkMillionKeys(b *testing.B) {
 	versusHotKey(b, millionKeyTakes(b, tokenBucket(1000, hour, 1000)))
 }
@@ -149,8 +153,8 @@ func BenchmarkMillionOverrides(b *testing.B) {
 	}
 }
 
-// million makes takes of a million keys, each of which was taken of before.
-// The keys get the overrides in turn.
+// millionKeyTakes returns a function that makes n takes among a million existing keys. The keys get
+// the overrides in turn.
 func millionKeyTakes(b *testing.B, d Def, overrides ...Def) func(n int) {
 	const keys = 1_000_000
 	tab := New(Config{Record: true})
@@ -169,21 +173,21 @@ func millionKeyTakes(b *testing.B, d Def, overrides ...Def) func(n int) {
 		tab.Take(l, hash(i), int64(time.Since(epoch)), 1)
 	}
 	tab.Drain(false, discardDelta)
-	drained, rnd := int64(time.Since(epoch)), uint64(1)
+	flushedAt, rnd := int64(time.Since(epoch)), uint64(1)
 	return func(n int) {
 		for range n {
 			rnd = rnd*6364136223846793005 + 1442695040888963407
 			now := int64(time.Since(epoch))
 			tab.Take(l, hash(rnd>>32*keys>>32), now, 1)
-			if now-drained > second/10 {
-				drained = now
+			if now-flushedAt > second/10 {
+				flushedAt = now
 				tab.Drain(false, discardDelta)
 			}
 		}
 	}
 }
 
-// BenchmarkInsert has a million fresh keys come to an empty table.
+// BenchmarkInsert inserts a million new keys into an empty table.
 func BenchmarkInsert(b *testing.B) {
 	const keys = DefaultMaxKeys
 	b.ReportAllocs()
@@ -197,18 +201,18 @@ func BenchmarkInsert(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed())/float64(b.N)/keys, "ns/key")
 }
 
-// BenchmarkFlood has nothing but fresh keys come to a full table.
+// BenchmarkFlood takes only from new keys, in a full table.
 func BenchmarkFlood(b *testing.B) {
 	tab := New(Config{Record: true})
 	l := define(b, tab, "api", tokenBucket(1000, hour, 1000))
-	i, drained := uint64(0), int64(0)
+	i, flushedAt := uint64(0), int64(0)
 	flood := func(n int) {
 		for range n {
 			i++
 			now := int64(time.Since(epoch))
 			tab.Take(l, i*0x9e3779b97f4a7c15, now, 1)
-			if now-drained > second/10 {
-				drained = now
+			if now-flushedAt > second/10 {
+				flushedAt = now
 				tab.Drain(false, discardDelta)
 			}
 		}

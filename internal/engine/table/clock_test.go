@@ -60,6 +60,7 @@ func TestStepWall(t *testing.T) {
 	}
 }
 
+// A jump of cluster time carries the current count into the new window, unless the jump is tiny.
 // The key has used 9 of 10 on the day before, and 6 today. It is 23:30.
 func TestCarry(t *testing.T) {
 	const day, start = 24 * hour, 2424*hour - hour/2
@@ -82,6 +83,8 @@ func TestCarry(t *testing.T) {
 	}
 }
 
+// Realign redates a delta that was consumed more than MinStep outside its window. A late refund
+// stays in its window.
 func TestRealign(t *testing.T) {
 	const from, to = 100 * second, 110 * second
 	tab := New(Config{})
@@ -101,7 +104,7 @@ func TestRealign(t *testing.T) {
 			want = Row{N: c.n, Start: c.at}
 		}
 		if got := tab.Realign(r, c.at, c.at); got != want {
-			t.Errorf("%+v: got %+v", c, got)
+			t.Errorf("%+v: got %+v, want %+v", c, got, want)
 		}
 	}
 }

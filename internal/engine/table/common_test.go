@@ -10,32 +10,42 @@ import (
 
 const (
 	second = int64(1e9)
+	minute = 60 * second
 	hour   = 3600 * second
 )
 
-// def is a shared token bucket of so many events per so many nanoseconds.
+// tokenBucket returns a shared token bucket that refills events every per nanoseconds.
 func tokenBucket(events, per, burst int64) Def {
 	return Def{Kind: Bucket, Bucket: bucket.New(events, per, burst), Shared: true}
 }
 
-// kinds are shared limits of each kind that keeps entries, of so many events per so many
-// nanoseconds.
+// allAlgorithms returns a shared definition for each algorithm, by name. Each allows events every
+// per nanoseconds.
 func allAlgorithms(events, per int64) map[string]Def {
-	return map[string]Def{"bucket": tokenBucket(events, per, events), "fixed": fixed(events, per), "sliding": sliding(events, per), "log": slidingLog(events, per)}
+	return map[string]Def{
+		"bucket":  tokenBucket(events, per, events),
+		"fixed":   fixed(events, per),
+		"sliding": sliding(events, per),
+		"log":     slidingLog(events, per),
+	}
 }
 
+// fixed returns a shared fixed window of per nanoseconds.
 func fixed(events, per int64) Def {
 	return Def{Kind: Window, Window: window.NewFixed(events, per), Shared: true}
 }
 
+// sliding returns a shared sliding window of per nanoseconds.
 func sliding(events, per int64) Def {
 	return Def{Kind: Window, Window: window.NewSliding(events, per), Shared: true}
 }
 
+// slidingLog returns a shared sliding log of per nanoseconds.
 func slidingLog(events, per int64) Def {
 	return Def{Kind: Log, Log: window.NewLog(events, per), Shared: true}
 }
 
+// define defines or redefines a limit locally, and fails the test on an error.
 func define(t testing.TB, tab *Table, name string, d Def) *Limit {
 	t.Helper()
 	l, err := tab.Define(name, d)
@@ -45,6 +55,8 @@ func define(t testing.TB, tab *Table, name string, d Def) *Limit {
 	return l
 }
 
+// learn registers a limit as received from a peer, and fails the test on an error. With a zero Def,
+// the limit has no definition yet.
 func learn(t testing.TB, tab *Table, id uint64, d Def) *Limit {
 	t.Helper()
 	l, err := tab.Learn(id, d)
@@ -54,19 +66,20 @@ func learn(t testing.TB, tab *Table, id uint64, d Def) *Limit {
 	return l
 }
 
-// charge applies an amount without a window.
+// charge applies a remote delta of n events that is dated start and belongs to no window.
 func charge(tab *Table, l *Limit, hash uint64, now, n, start, debt int64) {
 	tab.Charge(l, hash, now, Row{N: n, Start: start}, debt)
 }
 
-// news is one emitted entry.
+// delta is one flushed delta of a key: n events, dated start.
 type delta struct {
 	limit    *Limit
 	hash     uint64
 	n, start int64
 }
 
-// told is what a drain of everything emits, by key and by where it lies.
+// flushByKey flushes all unsent deltas, and sums each key's events by time or window. The Rows that
+// index the sums have N = 0, like a result of Mark.
 func flushByKey(tab *Table) map[limitKey]map[Row]int64 {
 	all := map[limitKey]map[Row]int64{}
 	tab.Drain(false, func(l *Limit, hash uint64, r Row) {
@@ -80,14 +93,16 @@ func flushByKey(tab *Table) map[limitKey]map[Row]int64 {
 	return all
 }
 
-func flushDeltas(tab *Table, urgentOnly bool) (all []delta, since int64, any bool) {
-	since, any = tab.Drain(urgentOnly, func(l *Limit, hash uint64, r Row) {
+// flushDeltas calls [Table.Drain], and returns the flushed deltas followed by Drain's results.
+func flushDeltas(tab *Table, urgentOnly bool) (all []delta, since int64, emitted bool) {
+	since, emitted = tab.Drain(urgentOnly, func(l *Limit, hash uint64, r Row) {
 		all = append(all, delta{l, hash, r.N, r.Start})
 	})
-	return all, since, any
+	return all, since, emitted
 }
 
-// check verifies the invariants of an idle table.
+// checkInvariants checks that the table's index, flags, side data and counters match its entries.
+// No other goroutine may be using the table.
 func checkInvariants(t testing.TB, tab *Table) {
 	t.Helper()
 	keys, bans := 0, 0
@@ -100,7 +115,7 @@ func checkInvariants(t testing.TB, tab *Table) {
 			e := &s.entries[j]
 			if g.occupied()&bit == 0 {
 				if g.dirty&bit != 0 || g.urgent&bit != 0 || *e != (entry{}) {
-					t.Fatalf("shard %d cell %d: a free cell with marks or contents", i, j)
+					t.Fatalf("shard %d cell %d: a free cell is dirty, urgent or not zeroed", i, j)
 				}
 				continue
 			}
@@ -111,7 +126,7 @@ func checkInvariants(t testing.TB, tab *Table) {
 			if g.dirty&bit != 0 {
 				dirty++
 			} else if e.pending() != 0 {
-				t.Fatalf("shard %d cell %d: something unsent without a mark", i, j)
+				t.Fatalf("shard %d cell %d: has an unsent delta, but is not dirty", i, j)
 			}
 			if g.urgent&bit != 0 {
 				urgent++
@@ -121,7 +136,7 @@ func checkInvariants(t testing.TB, tab *Table) {
 			}
 			if e.flags&logged != 0 && e.log().slab > 0 {
 				if h := e.log().slab; logs[h] || int(h) > len(s.side.logs.logs) || slices.Contains(s.side.logs.free, h) {
-					t.Fatalf("shard %d cell %d: handle %d of a log is another's, or free", i, j, h)
+					t.Fatalf("shard %d cell %d: log handle %d is shared, out of range or free", i, j, h)
 				}
 				logs[e.log().slab] = true
 			}
@@ -136,7 +151,7 @@ func checkInvariants(t testing.TB, tab *Table) {
 			}
 		}
 		if used != int(s.used) || dirty != int(s.dirtyCount) || urgent != int(s.urgentCount) {
-			t.Fatalf("shard %d: counted %d used, %d dirty, %d urgent; it says %d, %d, %d",
+			t.Fatalf("shard %d: counted %d used, %d dirty, %d urgent; its counters say %d, %d, %d",
 				i, used, dirty, urgent, s.used, s.dirtyCount, s.urgentCount)
 		}
 		if a := s.side; a != nil {
@@ -144,7 +159,7 @@ func checkInvariants(t testing.TB, tab *Table) {
 				t.Fatalf("shard %d: %d logs in use and %d free, of %d", i, len(logs), len(a.logs.free), len(a.logs.logs))
 			}
 			if len(a.spilled) > 0 && tab.dirty[i/64].Load()>>(i%64)&1 == 0 {
-				t.Fatalf("shard %d: something left to tell, but no mark", i)
+				t.Fatalf("shard %d: has spilled deltas, but is not marked dirty", i)
 			}
 			bans += len(a.bans)
 		}
@@ -158,7 +173,7 @@ func checkInvariants(t testing.TB, tab *Table) {
 			n     int
 		}{{tab.dirty, dirty}, {tab.urgent, urgent}} {
 			if c.n > 0 && c.marks[i/64].Load()>>(i%64)&1 == 0 {
-				t.Fatalf("shard %d: %d marked entries, but the shard is not", i, c.n)
+				t.Fatalf("shard %d: has %d dirty or urgent entries, but is not marked so", i, c.n)
 			}
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// A limit adopts another node's history if that is longer, or as long with an earlier last change,
+// or if forced. The active definition never changes.
 func TestInherit(t *testing.T) {
 	at := func(d Def, seconds int64) Change { return Change{d, seconds * second} }
 	ours := []Change{at(slowRate, 0), at(fastRate, 10)}
@@ -30,6 +32,7 @@ func TestInherit(t *testing.T) {
 	}
 }
 
+// A limit that starts paused keeps usage under the last rate in the history that it inherits.
 func TestInheritWhilePaused(t *testing.T) {
 	quota := tokenBucket(10, hour, 10)
 	k := newOneKey(t, blocking)
@@ -39,13 +42,15 @@ func TestInheritWhilePaused(t *testing.T) {
 	k.charge(5)
 	k.wantUsage(5, quota)
 	if v := k.l.current.Load(); v.Def != blocking || v.since != 2*second || int(v.gen) != len(*k.l.versions.Load())-1 {
-		t.Errorf("the active definition is %+v", v)
+		t.Errorf("the active definition is %+v, want the latest generation, blocked since 2 s", v)
 	}
 	if got := k.l.at(k.l.usageBase().gen - 1).Def; got != blocking || k.l.usageBase().gen > 2 {
-		t.Errorf("the usage base is generation %d, after %+v", k.l.usageBase().gen, got)
+		t.Errorf("the usage base is generation %d, after %+v, want at most 2, after the blocking one", k.l.usageBase().gen, got)
 	}
 }
 
+// The state of a key decides whether a peer's last change is ignored, only recorded, or also
+// changes the definition under which the usage is kept.
 func TestChangeStep(t *testing.T) {
 	for _, c := range []struct {
 		facts incomingChange
@@ -68,6 +73,8 @@ func TestChangeStep(t *testing.T) {
 	}
 }
 
+// A key adopts a peer's last change of definition without losing usage. If the key is paused, its
+// usage can move to the definition in that change. "There" means on the peer.
 func TestSetLastChange(t *testing.T) {
 	counting := func(k *oneKey) { k.take(10) }
 	blockedUnused := func(k *oneKey) { k.override(blocking) }
@@ -80,8 +87,8 @@ func TestSetLastChange(t *testing.T) {
 	for name, c := range map[string]struct {
 		setup  func(*oneKey)
 		change Change
-		kept   bool
-		used   int64
+		kept   bool  // the peer still keeps the usage under change.Def
+		used   int64 // this and the following fields are the wanted results
 		under  Def
 		last   Change
 	}{
@@ -111,18 +118,19 @@ func TestSetLastChange(t *testing.T) {
 	}
 }
 
+// An undefined limit inherits nothing, and a history with only pauses gives a limit no rate.
 func TestInheritWithoutARate(t *testing.T) {
 	unlimited := Def{Kind: Unlimited, Shared: true}
 	k := newOneKey(t, Def{})
 	k.l.Inherit([]Change{{slowRate, 0}, {fastRate, second}}, true)
 	if got := k.l.History(); len(got) != 1 {
-		t.Errorf("an undefined limit inherited %+v", got)
+		t.Errorf("an undefined limit inherited %+v, want a history of 1 definition", got)
 	}
 	k.setBase(blocking)
 	theirs := []Change{{unlimited, 0}, {blocking, second}}
 	k.l.Inherit(theirs, true)
 	if got := k.l.History(); !slices.Equal(got, theirs) || *k.l.UsageBase() != blocking {
-		t.Errorf("got %+v, with usage under %+v", got, *k.l.UsageBase())
+		t.Errorf("got %+v, with usage under %+v, want %+v and %+v", got, *k.l.UsageBase(), theirs, blocking)
 	}
 }
 
@@ -137,7 +145,7 @@ func TestInheritAfterTooManyChanges(t *testing.T) {
 	}
 	k.l.Inherit([]Change{{slowRate, 0}, {blocking, second}}, true)
 	if got := *k.l.UsageBase(); got != *k.l.Def() {
-		t.Errorf("usage is kept under %+v", got)
+		t.Errorf("usage is kept under %+v, want %+v", got, *k.l.Def())
 	}
 }
 
@@ -158,7 +166,7 @@ func TestAdoptedPlanIsReplicatedOnlyIfShared(t *testing.T) {
 		l.SetLastChange(1, 0, Change{plan, 0}, true)
 		charge(tab, l, 1, 0, 5, 0, 0)
 		if n, sent := tab.Reset(l, 1, 0), flushByKey(tab); n != 5 || len(sent) != want {
-			t.Errorf("shared %v: reset %d events and sent %v", shared, n, sent)
+			t.Errorf("shared %v: reset %d events and sent %v, want 5 events and %d keys sent", shared, n, sent, want)
 		}
 	}
 }

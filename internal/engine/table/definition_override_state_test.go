@@ -22,6 +22,7 @@ type oneKey struct {
 	now int64
 }
 
+// newOneKey returns an unused key at time 0. With a zero base, its limit has no definition yet.
 func newOneKey(t *testing.T, base Def) *oneKey {
 	k := &oneKey{T: t}
 	k.tab = New(Config{MaxKeys: 100, Now: func() int64 { return k.now }})
@@ -34,6 +35,8 @@ func (k *oneKey) at(seconds int64) *oneKey {
 	k.now = seconds * second
 	return k
 }
+
+// These methods act on the key or its limit at k.now. charge applies a remote delta.
 
 func (k *oneKey) take(n int64)    { k.tab.Take(k.l, 1, k.now, n) }
 func (k *oneKey) charge(n int64)  { charge(k.tab, k.l, 1, k.now, n, k.now, bucket.Never) }

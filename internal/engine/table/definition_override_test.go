@@ -10,7 +10,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// Time barely moves, so a key's usage is a plain sum, whatever definitions it passes through.
+// No sequence of overrides, redefinitions, sweeps and snapshots loses usage or flushes it twice.
+// Time barely moves, so a key's usage is the sum of its takes and remote deltas.
 func TestOverridesPreserveUsage(t *testing.T) {
 	const keys, per = 8, 1000 * hour
 	defs := []Def{
@@ -21,45 +22,45 @@ func TestOverridesPreserveUsage(t *testing.T) {
 		rnd, now := rand.New(rand.NewPCG(seed, 1)), second
 		tab := New(Config{Record: true, MaxKeys: 100, Now: func() int64 { return now }})
 		l := learn(t, tab, ID("x"), Def{})
-		var used, unsent, until [keys]int64
-		var own [keys]Def
+		var used, unsent, until [keys]int64 // by key; until is when the override expires
+		var overrides [keys]Def
 		flush := func(_ *Limit, hash uint64, r Row) { unsent[hash] -= r.N }
 		for step := range 200 {
 			now += 1000
 			k, d := rnd.Uint64N(keys), defs[rnd.IntN(len(defs))]
 			active := *l.Def()
 			if until[k] > now {
-				active = own[k]
+				active = overrides[k]
 			}
 			switch op := rnd.IntN(20); {
-			case op < 5:
-				own[k], until[k] = d, now+rnd.Int64N(50_000)-5000
+			case op < 5: // an override, which may already have expired
+				overrides[k], until[k] = d, now+rnd.Int64N(50_000)-5000
 				tab.SetOverride(l, k, now, d, until[k])
-			case op < 12:
-				r, ok := tab.Take(l, k, now, 1), active.Kind == Unlimited
+			case op < 12: // a take
+				r, wantOK := tab.Take(l, k, now, 1), active.Kind == Unlimited
 				if active.Kind.Stateful() {
 					if used[k]++; l.Def().Shared {
 						unsent[k]++
 					}
-					if ok = true; r.Remaining != newVersion(active, 0, false).capacity-used[k] {
-						t.Fatalf("seed %d step %d: %+v under %+v with %d used", seed, step, r, active, used[k])
+					if wantOK = true; r.Remaining != newVersion(active, 0, false).capacity-used[k] {
+						t.Fatalf("seed %d step %d: got %+v under %+v, want the capacity less %d remaining", seed, step, r, active, used[k])
 					}
 				}
-				if r.OK != ok {
-					t.Fatalf("seed %d step %d: %+v under kind %d", seed, step, r, active.Kind)
+				if r.OK != wantOK {
+					t.Fatalf("seed %d step %d: %+v under kind %d, want OK = %v", seed, step, r, active.Kind, wantOK)
 				}
-			case op < 16:
+			case op < 16: // a remote delta
 				if base := l.Def().Kind; active.Kind.Stateful() || base != Unlimited && base != Blocked {
 					tab.Charge(l, k, now, Row{N: 2, Start: now}, bucket.Never)
 					used[k] += 2
 				}
-			case op == 16:
+			case op == 16: // a new base definition
 				if l.Defined() || d.Kind.Stateful() { // otherwise the waiting deltas are dropped
 					define(t, tab, "x", d)
 				}
 			case op == 17:
 				tab.Sweep(now, 1, nil)
-			default:
+			default: // a snapshot, merged into an empty table
 				other := New(Config{MaxKeys: 100})
 				m := define(t, other, "x", defs[2])
 				tab.Cut(now, 0, math.MaxUint64, flush, func(_ *Limit, s *Saved) {
@@ -71,12 +72,13 @@ func TestOverridesPreserveUsage(t *testing.T) {
 			}
 		}
 		if tab.Drain(false, flush); unsent != [keys]int64{} {
-			t.Fatalf("seed %d: not flushed: %v", seed, unsent)
+			t.Fatalf("seed %d: unsent events by key after a flush: got %v, want none", seed, unsent)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
+// A key returns to the base rate as of its override's expiry, even if the table notices that later.
 func TestOverrideExpiresOnTime(t *testing.T) {
 	for _, sweep := range []bool{false, true} {
 		tab := New(Config{MaxKeys: 100})
@@ -95,7 +97,7 @@ func TestOverrideExpiresOnTime(t *testing.T) {
 	}
 }
 
-func TestOverrideAndDenyCache(t *testing.T) {
+func TestOverrideInvalidatesDenyCache(t *testing.T) {
 	tab := New(Config{MaxKeys: 100})
 	l := define(t, tab, "x", tokenBucket(1, hour, 1))
 	for burst := int64(2); burst < 5; burst++ {
@@ -112,6 +114,7 @@ func TestOverrideAndDenyCache(t *testing.T) {
 	}
 }
 
+// A key with an override gets its own budget even if the table is full of exhausted keys.
 func TestOverrideInFullTable(t *testing.T) {
 	tab := New(Config{MaxKeys: 1})
 	l := define(t, tab, "x", tokenBucket(100, hour, 100))
@@ -133,11 +136,12 @@ func TestBanOutranksOverride(t *testing.T) {
 	for _, now := range []int64{0, second} {
 		got := [3]bool{tab.Take(l, 1, now, 1).OK, tab.Peek(l, 1, now, 1).OK, tab.TakeAll([]Ask{{l, 1, 1}}, now, make([]Result, 1))}
 		if ok := now > 0; got != [3]bool{ok, ok, ok} {
-			t.Errorf("at %d: Take, Peek and TakeAll report %v", now, got)
+			t.Errorf("at %d: Take, Peek and TakeAll report %v, want all %v", now, got, ok)
 		}
 	}
 }
 
+// Overrides with equal rates share one pooled definition, which is freed with the last of them.
 func TestManyOverridesAreFreed(t *testing.T) {
 	keys := testkit.Size(20_000, 200_000, 1_000_000)
 	tab := New(Config{MaxKeys: keys})
@@ -153,7 +157,7 @@ func TestManyOverridesAreFreed(t *testing.T) {
 		t.Errorf("largest burst %v, want %d", got, rates+1)
 	}
 	if n := testing.AllocsPerRun(100, func() { tab.Take(l, keyHash(99), 0, 1) }); n != 0 {
-		t.Errorf("a take allocates %v times", n)
+		t.Errorf("a take allocates %v times, want 0", n)
 	}
 	for i := range keys {
 		if got := l.DefFor(keyHash(i), 0).Bucket.Burst(); got != burst(i) {

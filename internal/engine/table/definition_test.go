@@ -7,67 +7,71 @@ import (
 	"testing"
 )
 
+// Define is idempotent, makes the limit available to Lookup, and rejects a definition without a
+// kind.
 func TestDefine(t *testing.T) {
 	tab := New(Config{})
 	d := tokenBucket(1, second, 10)
 	l := define(t, tab, "api", d)
 	if again := define(t, tab, "api", d); again != l {
-		t.Error("the same name again: another handle")
+		t.Error("a second Define returned another *Limit, want the same")
 	}
 	if got := tab.Lookup(ID("api")); got != l {
 		t.Errorf("Lookup = %p, want %p", got, l)
 	}
 	if got := tab.Lookup(ID("other")); got != nil {
-		t.Errorf("Lookup of an unknown limit = %p", got)
+		t.Errorf("Lookup of an unknown limit = %p, want nil", got)
 	}
 	if !l.Defined() || l.ID() != ID("api") || *l.Def() != d {
-		t.Errorf("defined %v, id %#x, def %v", l.Defined(), l.ID(), *l.Def())
+		t.Errorf("defined %v, id %#x, def %v, want true, %#x, %v", l.Defined(), l.ID(), *l.Def(), ID("api"), d)
 	}
 	if got := len(*l.versions.Load()); got != 1 {
-		t.Errorf("an equal definition made generation %d", got-1)
+		t.Errorf("an equal definition made generation %d, want 0", got-1)
 	}
 	if _, err := tab.Define("none", Def{}); !errors.Is(err, errNoKind) {
-		t.Errorf("a definition without kind: %v", err)
+		t.Errorf("a definition without kind: got %v, want errNoKind", err)
 	}
 }
 
+// A peer's definition applies only until the limit is defined locally. An empty one replaces
+// nothing.
 func TestLearn(t *testing.T) {
 	tab := New(Config{})
 	ours, theirs := tokenBucket(1, second, 10), tokenBucket(2, second, 20)
 	l := learn(t, tab, ID("api"), theirs)
 	if *l.Def() != theirs || l.Defined() {
-		t.Errorf("learned: %v, defined %v", *l.Def(), l.Defined())
+		t.Errorf("learned: %v, defined %v, want %v and false", *l.Def(), l.Defined(), theirs)
 	}
 	learn(t, tab, ID("api"), Def{})
 	if *l.Def() != theirs {
-		t.Errorf("an unknown definition replaced one: %v", *l.Def())
+		t.Errorf("after learning an empty definition: got %v, want %v", *l.Def(), theirs)
 	}
 	define(t, tab, "api", ours)
 	learn(t, tab, ID("api"), theirs)
 	if *l.Def() != ours || !l.Defined() {
-		t.Errorf("a peer's definition replaced ours: %v", *l.Def())
+		t.Errorf("after Define and Learn: got %v, defined %v, want %v and true", *l.Def(), l.Defined(), ours)
 	}
 }
 
-// TestTooManyLimits: the number of limits is bounded, with an error that callers can test for.
+// The number of limits is bounded, with an error that callers can test for.
 func TestTooManyLimits(t *testing.T) {
 	tab := New(Config{MaxLimits: 3})
 	for i := range 3 {
 		define(t, tab, fmt.Sprint(i), tokenBucket(1, second, 1))
 	}
 	if _, err := tab.Define("3", tokenBucket(1, second, 1)); !errors.Is(err, ErrTooManyLimits) {
-		t.Errorf("a limit too many: %v", err)
+		t.Errorf("Define beyond MaxLimits: got %v, want ErrTooManyLimits", err)
 	}
 	if _, err := tab.Learn(7, Def{}); !errors.Is(err, ErrTooManyLimits) {
-		t.Errorf("a limit of a peer too many: %v", err)
+		t.Errorf("Learn beyond MaxLimits: got %v, want ErrTooManyLimits", err)
 	}
-	define(t, tab, "1", tokenBucket(2, second, 1)) // changes are no new limits
+	define(t, tab, "1", tokenBucket(2, second, 1)) // a redefinition adds no limit
 	if got := len(*tab.limits.Load()); got != 3 {
 		t.Errorf("%d limits, want 3", got)
 	}
 }
 
-func TestNamesWithOneID(t *testing.T) {
+func TestDefineRejectsAnIDCollision(t *testing.T) {
 	tab := New(Config{})
 	define(t, tab, "a", tokenBucket(1, second, 1)).name = "b" // as if b had the ID of a
 	if _, err := tab.Define("a", tokenBucket(1, second, 1)); !errors.Is(err, ErrNameTaken) {
@@ -75,8 +79,7 @@ func TestNamesWithOneID(t *testing.T) {
 	}
 }
 
-// TestChange: a change takes effect on the next take, and what is
-// used stays used.
+// A redefinition takes effect on the next take, and preserves usage.
 func TestChange(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
@@ -87,7 +90,7 @@ func TestChange(t *testing.T) {
 		want Result
 	}{
 		{tokenBucket(10, 20*second, 10), 0, Result{true, 4, 0, 12 * second}}, // slower
-		{tokenBucket(10, 10*second, 20), 0, Result{true, 14, 0, 6 * second}}, // more
+		{tokenBucket(10, 10*second, 20), 0, Result{true, 14, 0, 6 * second}}, // a larger burst
 		{tokenBucket(10, 10*second, 5), 1, Result{false, 0, second, 5 * second}},
 		{tokenBucket(10, 10*second, 5), 0, Result{true, 0, 0, 5 * second}}, // empty, without debt
 		{Def{Kind: Blocked}, 1, Result{false, 0, 1<<63 - 1, 0}},
@@ -96,19 +99,19 @@ func TestChange(t *testing.T) {
 	} {
 		define(t, tab, "x", c.def)
 		if got := tab.Take(l, 7, 0, c.n); got != c.want {
-			t.Errorf("%v: %+v, want %+v", c.def, got, c.want)
+			t.Errorf("%v: got %+v, want %+v", c.def, got, c.want)
 		}
 	}
 	// all usage is flushed, whatever the definition was
 	all, _, _ := flushDeltas(tab, false)
 	if len(all) != 1 || all[0].n != 7 || all[0].start != 0 {
-		t.Errorf("news %v, want 7 events from 0", all)
+		t.Errorf("flushed %v, want 7 events from 0", all)
 	}
 	checkInvariants(t, tab)
 }
 
-// TestUnsentOutlivesADefinition: what was spent under a limit that is none by now is
-// still told.
+// An unsent delta is still flushed after its limit becomes Unlimited. Only then is the entry
+// removed.
 func TestUnsentOutlivesADefinition(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
@@ -117,7 +120,7 @@ func TestUnsentOutlivesADefinition(t *testing.T) {
 	tab.Sweep(hour, 1<<20, nil)
 	all, _, _ := flushDeltas(tab, false)
 	if len(all) != 1 || all[0] != (delta{l, 7, 6, 5 * second}) {
-		t.Errorf("news %v, want 6 events from 5 s", all)
+		t.Errorf("flushed %v, want 6 events from 5 s", all)
 	}
 	tab.Sweep(hour, 1<<20, nil)
 	if got := tab.Stats().Keys; got != 0 {
@@ -125,6 +128,7 @@ func TestUnsentOutlivesADefinition(t *testing.T) {
 	}
 }
 
+// Define fails after maxGeneration changes, and the last definition and the usage stay.
 func TestTooManyChanges(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "x", tokenBucket(1, second, 9))
@@ -133,15 +137,15 @@ func TestTooManyChanges(t *testing.T) {
 		define(t, tab, "x", tokenBucket(1, second, 11-int64(maxGeneration-1-i)%2))
 	}
 	if _, err := tab.Define("x", tokenBucket(1, second, 12)); !errors.Is(err, ErrTooManyChanges) {
-		t.Errorf("change %d: %v, want %v", maxGeneration+1, err, ErrTooManyChanges)
+		t.Errorf("change %d: got %v, want %v", maxGeneration+1, err, ErrTooManyChanges)
 	}
 	if got, want := tab.Peek(l, 7, 0, 1), (Result{true, 7, 0, 4 * second}); got != want {
 		t.Errorf("then %+v, want %+v", got, want)
 	}
 }
 
-// TestChangeWhileTaking has a limit change under takers: none of them may see an entry
-// newer than its own definition, and nothing is lost or admitted twice.
+// While a limit is redefined during concurrent takes, no take sees an entry newer than its own
+// definition, and each event is counted and flushed once.
 func TestChangeWhileTaking(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", tokenBucket(1, hour, 100_000))
@@ -165,6 +169,6 @@ func TestChangeWhileTaking(t *testing.T) {
 	}
 	all, _, _ := flushDeltas(tab, false)
 	if len(all) != 1 || all[0].n != 20_000 {
-		t.Errorf("news %v, want 20,000 events", all)
+		t.Errorf("flushed %v, want 20,000 events", all)
 	}
 }

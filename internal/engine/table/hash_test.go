@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// plainSIP is SipHash-c-d as the paper has it, word by word and with the whole message
-// padded, to compare with.
+// referenceSIP is a direct implementation of SipHash-c-d from its paper.
 func referenceSIP(c, d int, k0, k1 uint64, msg []byte) uint64 {
 	v := [4]uint64{k0 ^ 0x736f6d6570736575, k1 ^ 0x646f72616e646f6d, k0 ^ 0x6c7967656e657261, k1 ^ 0x7465646279746573}
 	rounds := func(n int) {
@@ -49,6 +48,7 @@ const (
 	paperK1 = 0x0f0e0d0c0b0a0908
 )
 
+// paperMessage returns the n bytes 0, 1, 2, and so on.
 func paperMessage(n int) string {
 	b := make([]byte, n)
 	for i := range b {
@@ -57,7 +57,7 @@ func paperMessage(n int) string {
 	return string(b)
 }
 
-func TestPlainSIPIsThePapers(t *testing.T) {
+func TestReferenceSIPMatchesThePaper(t *testing.T) {
 	if got := referenceSIP(2, 4, paperK0, paperK1, []byte(paperMessage(15))); got != 0xa129ca6149be45e5 {
 		t.Errorf("SipHash-2-4 of the paper's message = %#x, want 0xa129ca6149be45e5", got)
 	}
@@ -73,7 +73,7 @@ func TestLongHashIsSipHash13(t *testing.T) {
 	}
 }
 
-// TestShortHashIsMultiplyShift compares with the definition, in big numbers.
+// The hash of a short key equals the multiply-shift formula, computed here with math/big.
 func TestShortHashIsMultiplyShift(t *testing.T) {
 	key, _ := derive([16]byte{1, 2, 3}, 4)
 	number := func(w uint128) *big.Int {
@@ -99,19 +99,19 @@ func TestShortHashIsMultiplyShift(t *testing.T) {
 	}
 }
 
-// TestHashOfAnyKey: long, binary and empty keys are valid.
+// Long, binary and empty keys are valid.
 func TestHashOfAnyKey(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "any", tokenBucket(1, hour, 1))
 	keys := []string{"", "a", "a\n", "\n", "{}", "{a}", "a\x00", "\x00", "\x00\x00", "ключ", strings.Repeat("x", 10_000), strings.Repeat("x", 10_001)}
 	for i, k := range keys {
 		if got := tab.Take(l, l.Hash(k), 0, 1); !got.OK {
-			t.Errorf("key %d, the first take: %+v, want OK", i, got)
+			t.Errorf("key %d, the first take: got %+v, want OK", i, got)
 		}
 	}
 	for i, k := range keys {
 		if got := tab.Take(l, l.Hash(k), 0, 1); got.OK {
-			t.Errorf("key %d, the second take: %+v, want a refusal", i, got)
+			t.Errorf("key %d, the second take: got %+v, want a denial", i, got)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func TestHashDependsOnSeedAndLimit(t *testing.T) {
 			l := define(t, tab, name, tokenBucket(1, second, 1))
 			for _, h := range []uint64{l.Hash("key"), l.Hash(""), l.overflow} {
 				if was, ok := hashes[h]; ok {
-					t.Errorf("seed %v limit %q: hash %#x again, before %s", seed, name, h, was)
+					t.Errorf("seed %v limit %q: hash %#x also occurred under limit %q, want distinct hashes", seed, name, h, was)
 				}
 				hashes[h] = name
 			}
@@ -157,14 +157,14 @@ func TestHashFillsShardsAndGroupsEvenly(t *testing.T) {
 			chi += math.Pow(n-keys/cells, 2) / (keys / cells)
 		}
 		if chi > 130 { // 63 degrees of freedom: once in a million; the keys are fixed
-			t.Errorf("%s: χ² = %.0f over %d cells", name, chi, cells)
+			t.Errorf("%s: χ² = %.0f over %d cells, want at most 130", name, chi, cells)
 		}
 	}
 }
 
 func TestIDIsStable(t *testing.T) {
 	if got, want := ID(""), uint64(0xe3b0c44298fc1c14); got != want {
-		t.Errorf("ID of the empty name = %#x, want %#x: peers of another version know it by that", got, want)
+		t.Errorf("ID of the empty name = %#x, want %#x: peers of another version identify the limit by it", got, want)
 	}
 	if ID("a") == ID("b") {
 		t.Error("a and b have the same ID")

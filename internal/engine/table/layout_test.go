@@ -25,18 +25,19 @@ func TestEntryIsOneCacheLineWithoutPointers(t *testing.T) {
 	holdsNoPointer(t, reflect.TypeFor[group]())
 }
 
+// holdsNoPointer checks that a struct consists only of integers, so the garbage collector skips it.
 func holdsNoPointer(t *testing.T, typ reflect.Type) {
 	for i := range typ.NumField() {
 		switch f := typ.Field(i); f.Type.Kind() {
 		case reflect.Int64, reflect.Uint64, reflect.Uint32, reflect.Uint16, reflect.Uint8:
 		case reflect.Array:
 			if f.Type.Elem().Kind() != reflect.Uint64 && f.Type.Elem().Kind() != reflect.Int64 {
-				t.Errorf("%v.%s is a %v", typ, f.Name, f.Type)
+				t.Errorf("%v.%s is a %v, want an array of 64-bit integers", typ, f.Name, f.Type)
 			}
 		case reflect.Struct:
 			holdsNoPointer(t, f.Type)
 		default:
-			t.Errorf("%v.%s is a %v: the collector may have to look at it", typ, f.Name, f.Type)
+			t.Errorf("%v.%s is a %v, want an integer, array or struct", typ, f.Name, f.Type)
 		}
 	}
 }
@@ -56,8 +57,8 @@ func TestCellsAreAlignedToCacheLines(t *testing.T) {
 	h.resize(0)
 	for n := 1; n <= 600; n++ {
 		size := sizeFor(n)
-		if room := size * groupLoad; room < n {
-			t.Fatalf("sizeFor(%d) = %d groups, room for %d", n, size, room)
+		if capacity := size * groupLoad; capacity < n {
+			t.Fatalf("sizeFor(%d) = %d groups with capacity %d, want at least %[1]d", n, size, capacity)
 		}
 		if size*groupLoad == int(h.capacity) {
 			continue
@@ -69,12 +70,12 @@ func TestCellsAreAlignedToCacheLines(t *testing.T) {
 	}
 }
 
-// TestSizesAreSmallSteps: at most twice the room that is needed; of a large shard, less.
+// sizeFor allocates less than twice the needed capacity, and wastes still less in a large shard.
 func TestSizesAreSmallSteps(t *testing.T) {
 	for n := groupLoad + 1; n < 100_000; n++ {
 		size := sizeFor(n)
 		if size*groupLoad >= 2*n || n > 64*groupLoad && size*groupCells*3 > n*5 {
-			t.Fatalf("sizeFor(%d) = %d groups: too many", n, size)
+			t.Fatalf("sizeFor(%d) = %d groups, want fewer", n, size)
 		}
 	}
 	if got := sizeFor(0); got != 0 {

@@ -8,49 +8,48 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// TestBytesPerKey: at most 96 bytes of heap per live key, whatever the table holds
-// between half of what it may and all, with everything unsent; and again when it has
-// shrunk to that.
+// A table that is at least half full uses at most 96 bytes of heap per key. That holds while it
+// grows with every delta unsent, and after sweeps have shrunk it.
 func TestBytesPerKey(t *testing.T) {
 	testkit.Sweep(t)
 	before := liveHeapBytes()
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", tokenBucket(1000, hour, 1000))
 	const from, to = 500_000, 1_000_000
-	bound := func(what string) {
+	checkBytesPerKey := func(what string) {
 		t.Helper()
 		keys := tab.Stats().Keys
 		if got := float64(liveHeapBytes()-before) / float64(keys); got > 96 {
-			t.Errorf("%s %d keys: %.1f bytes each", what, keys, got)
+			t.Errorf("%s %d keys: %.1f bytes each, want at most 96", what, keys, got)
 		} else {
 			t.Logf("%s %d keys: %.1f bytes each", what, keys, got)
 		}
 	}
 	for i := range to {
 		if i >= from && (i-from)%25_000 == 0 {
-			bound("growing,")
+			checkBytesPerKey("growing,")
 		}
 		tab.Take(l, keyHash(i), 0, 1)
 	}
-	bound("full,")
+	checkBytesPerKey("full,")
 	if got := tab.Stats(); got.Keys != to || got.Evicted != 0 {
-		t.Fatalf("%+v, want all keys", got)
+		t.Fatalf("got %+v, want all keys", got)
 	}
 
-	// Half of the keys come to rest, a quarter at a time.
+	// Refunds make half of the keys idle, a quarter at a time.
 	tab.Drain(false, func(*Limit, uint64, Row) {})
 	for part := range 2 {
 		for i := part * to / 4; i < (part+1)*to/4; i++ {
 			charge(tab, l, keyHash(i), 0, -1, 0, 0)
 		}
-		tab.Sweep(grace+second, len(tab.shards), nil) // one event takes 3.6 s
-		bound("swept,")
+		tab.Sweep(grace+second, len(tab.shards), nil) // the other keys need 3.6 s to refill
+		checkBytesPerKey("swept,")
 	}
 	runtime.KeepAlive(tab)
 }
 
-// mix is a hash of i that fills shards as unevenly as a true one does, but cheaper:
-// the finalizer of splitmix64.
+// keyHash returns a hash for key number i. It spreads keys over shards like Limit.Hash, but is
+// cheaper: it is the finalizer of splitmix64.
 func keyHash(i int) uint64 {
 	x := uint64(i) * 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -58,13 +57,17 @@ func keyHash(i int) uint64 {
 	return x ^ x>>31
 }
 
-// Bytes is what the heap says, within a tenth, for entries and for logs.
+// Bytes is within a tenth of the measured growth of the heap, for entries and for logs.
 func TestBytes(t *testing.T) {
 	for name, c := range map[string]struct {
 		d    Def
 		keys int
 		n    int64
-	}{"none": {tokenBucket(1000, hour, 1000), 0, 0}, "buckets": {tokenBucket(1000, hour, 1000), 100_000, 1}, "logs": {slidingLog(1000, hour), 3000, 1}} {
+	}{
+		"none":    {tokenBucket(1000, hour, 1000), 0, 0},
+		"buckets": {tokenBucket(1000, hour, 1000), 100_000, 1},
+		"logs":    {slidingLog(1000, hour), 3000, 1},
+	} {
 		before := liveHeapBytes()
 		tab := New(Config{Record: true, MaxKeys: 500_000})
 		l := define(t, tab, "x", c.d)
@@ -76,7 +79,7 @@ func TestBytes(t *testing.T) {
 		}
 		got, want := tab.Bytes(), int64(liveHeapBytes()-before)
 		if math.Abs(float64(got)/float64(want)-1) > 0.1 {
-			t.Errorf("%s: %d bytes, the heap says %d", name, got, want)
+			t.Errorf("%s: Bytes = %d, want within a tenth of the heap's %d", name, got, want)
 		}
 		runtime.KeepAlive(tab)
 	}

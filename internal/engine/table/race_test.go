@@ -10,8 +10,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// TestExactTotals has many takers on few keys of one moment, with drains, sweeps,
-// charges and changes going on: exactly each burst is admitted, told once, and counted.
+// Concurrent takes get exactly each key's burst, and each event is flushed and counted once, while
+// flushes, sweeps, remote deltas and redefinitions run beside them. Time stands still.
 func TestExactTotals(t *testing.T) {
 	testkit.Long(t)
 	for name, d := range allAlgorithms(500, hour) {
@@ -34,7 +34,7 @@ func testExactTotals(t *testing.T, d Def) {
 	tab.Sweep(2*grace, len(tab.shards), nil) // every operation runs at this time
 
 	var got [keys]atomic.Int64
-	var told [keys]int64
+	var flushed [keys]int64
 	var wg, work sync.WaitGroup
 	stop := make(chan struct{})
 	for i := range takers {
@@ -47,12 +47,12 @@ func testExactTotals(t *testing.T, d Def) {
 					if tab.Take(l, hashes[a], 0, 1).OK {
 						got[a].Add(1)
 					}
-				case 1: // in any order: the locks are in one
+				case 1: // keys in any order must not deadlock
 					if tab.TakeAll([]Ask{{l, hashes[a], 1}, {l, hashes[b], 1}}, 0, into) {
 						got[a].Add(1)
 						got[b].Add(1)
 					}
-				case 2: // growth beside them
+				case 2: // new keys make the shards grow
 					tab.Take(other, other.Hash(string(rune(i*each+j))), 0, 1)
 					tab.Peek(l, hashes[b], 0, 1)
 				}
@@ -74,7 +74,7 @@ func testExactTotals(t *testing.T, d Def) {
 	emit := func(l *Limit, hash uint64, r Row) {
 		for i := range hashes {
 			if hash == hashes[i] {
-				told[i] += r.N
+				flushed[i] += r.N
 			}
 		}
 	}
@@ -115,8 +115,8 @@ func testExactTotals(t *testing.T, d Def) {
 
 	sum := int64(0)
 	for i := range hashes {
-		if got := got[i].Load(); got != burst || told[i] != burst {
-			t.Errorf("key %d: %d admitted, %d told, want %d", i, got, told[i], burst)
+		if got := got[i].Load(); got != burst || flushed[i] != burst {
+			t.Errorf("key %d: %d allowed, %d flushed, want %d", i, got, flushed[i], burst)
 		}
 		sum += burst
 	}
@@ -124,12 +124,12 @@ func testExactTotals(t *testing.T, d Def) {
 		t.Errorf("%d allowed, want %d", allowed, sum)
 	}
 	if pokes.Load() == 0 {
-		t.Error("never poked")
+		t.Error("Poke was never called, want at least one call")
 	}
 	checkInvariants(t, tab)
 }
 
-// TestFullTableUnderTakers: the bound holds, and what is counted is there.
+// Concurrent takes of new keys fill a table to exactly MaxKeys, and leave its counters correct.
 func TestFullTableUnderTakers(t *testing.T) {
 	testkit.Long(t)
 	tab := New(Config{MaxKeys: 1000, Record: true})
@@ -151,7 +151,7 @@ func TestFullTableUnderTakers(t *testing.T) {
 	}
 	wg.Wait()
 	if got := tab.Stats(); got.Keys != 1000 {
-		t.Errorf("%+v, want a full table", got)
+		t.Errorf("got %+v, want a full table", got)
 	}
 	checkInvariants(t, tab)
 }

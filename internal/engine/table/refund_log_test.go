@@ -8,6 +8,8 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
+// A log's refund is replicated with the times of the events that it removes. Unsent and expired
+// events need no delta.
 func TestRefundOfALogIsSentByAge(t *testing.T) {
 	const old, recent, now = 10 * second, 100 * second, 101 * second
 	for name, c := range map[string]struct {
@@ -34,6 +36,8 @@ func TestRefundOfALogIsSentByAge(t *testing.T) {
 	}
 }
 
+// A refund starts at the latest events that are not after it. In a long log, it starts at the next
+// ones if they are nearer and within the dating error. at and want are in milliseconds.
 func TestRefundTime(t *testing.T) {
 	log := logOf(1000, 1, 5000, 1, 5400, 1)
 	for _, c := range []struct{ perSeconds, at, want int64 }{
@@ -48,11 +52,13 @@ func TestRefundTime(t *testing.T) {
 	} {
 		v := newVersion(slidingLog(10, c.perSeconds*second), 0, false)
 		if got := v.refundTime(log, 10*second, c.at*1e6); got != c.want*1e6 {
-			t.Errorf("%+v: got %d ns", c, got)
+			t.Errorf("%+v: got %d ns, want %d ms", c, got, c.want)
 		}
 	}
 }
 
+// A refund dated 100 s first removes the events within half a second of that time, those before it
+// first.
 func TestOrderOfRefundedLogEvents(t *testing.T) {
 	v := newVersion(slidingLog(10, hour), 0, false)
 	order := []int64{100_000, 99_800, 99_500, 100_200, 100_500, 99_499, 100_501} // ms
@@ -66,17 +72,19 @@ func TestOrderOfRefundedLogEvents(t *testing.T) {
 	}
 }
 
-// The log has 5 events, of which 2 are unsent since time 10.
+// A refund cancels unsent events if its take is among them, or as far as the flushed events do not
+// cover it. The log has 5 events, of which 2 are unsent since time 10.
 func TestCancelUnsent(t *testing.T) {
 	for _, c := range []struct{ n, takenAt, want int64 }{{1, 10, 1}, {4, 10, 2}, {2, 9, 0}, {4, 9, 1}} {
 		b := logBody{unsent: 2, first: 10}
 		if got := b.cancel(c.n, c.takenAt, 5); got != c.want || b.unsent != 2-got {
-			t.Errorf("%+v: got %d, and %d unsent", c, got, b.unsent)
+			t.Errorf("%+v: got %d, and %d unsent, want %d and %d", c, got, b.unsent, c.want, 2-c.want)
 		}
 	}
 }
 
-// A refund of 4 covers a take of 2 at 100 s, and 2 events of a take of 3 at 90 s.
+// A refund that spans two takes yields one delta if both are unsent or the log is short. Here a
+// refund of 4 covers a take of 2 at 100 s, and 2 events of a take of 3 at 90 s.
 func TestRefundOfTwoTakes(t *testing.T) {
 	for name, c := range map[string]struct {
 		per     int64

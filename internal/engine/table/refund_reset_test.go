@@ -2,6 +2,8 @@ package table
 
 import "testing"
 
+// ResetSince reports whether a key was reset after a take. The table remembers a bounded number of
+// resets, and assumes one for any take that is older than those.
 func TestResetSince(t *testing.T) {
 	l := &Limit{table: New(Config{})}
 	l.NoteReset(1, 0)
@@ -15,6 +17,6 @@ func TestResetSince(t *testing.T) {
 		t.Error("a forgotten reset must affect old takes and no recent ones")
 	}
 	if r := &l.table.resets; len(r.newer)+len(r.older) > 2*resetsPerGeneration {
-		t.Errorf("%d resets are kept", len(r.newer)+len(r.older))
+		t.Errorf("%d resets are kept, want at most %d", len(r.newer)+len(r.older), 2*resetsPerGeneration)
 	}
 }

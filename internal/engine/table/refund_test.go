@@ -7,8 +7,8 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// TestRefund: exactly what was taken comes back, though others took meanwhile;
-// and never more than is used.
+// A refund returns and replicates the requested events, even after other takes, but never more than
+// the key has used.
 func TestRefund(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
@@ -25,28 +25,28 @@ func TestRefund(t *testing.T) {
 				t.Errorf("%d remain, want 7", got)
 			}
 			if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{mark: -4}) {
-				t.Errorf("told %v, want 4 events back at %v", got, mark)
+				t.Errorf("flushed %v, want a refund of 4 at %v", got, mark)
 			}
 			if got := tab.Refund(l, 7, 100*second, 1000, mark); got != 3 {
 				t.Errorf("refunded %d of 1000, want the 3 in use", got)
 			}
 			if got := tab.Peek(l, 7, 100*second, 0); got.Remaining != 10 {
-				t.Errorf("then %+v, want all", got)
+				t.Errorf("then %+v, want 10 remaining", got)
 			}
 			for _, n := range []int64{0, -5, 5} {
 				if got := tab.Refund(l, 7, 100*second, n, mark); got != 0 {
-					t.Errorf("refunded %d of %d of a full key", got, n)
+					t.Errorf("refunded %d of %d events of an unused key, want 0", got, n)
 				}
 			}
 			if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{mark: -3}) {
-				t.Errorf("told %v, want 3 events back", got)
+				t.Errorf("flushed %v, want a refund of 3", got)
 			}
 			checkInvariants(t, tab)
 		})
 	}
 }
 
-// TestRefundBeforeDrain: what was taken and given back between two drains is not told.
+// A take and its refund between two flushes cancel out, so nothing is replicated.
 func TestRefundBeforeDrain(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
@@ -55,33 +55,34 @@ func TestRefundBeforeDrain(t *testing.T) {
 		tab.Take(l, 7, 100*second, 4)
 		tab.Refund(l, 7, 100*second, 4, mark)
 		if got := flushByKey(tab); len(got) != 0 {
-			t.Errorf("%s: told %v, want nothing", name, got)
+			t.Errorf("%s: flushed %v, want nothing", name, got)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
-// TestRefundByMark: events come back where they were taken, or not at all.
+// A refund applies to the time or window of its take, and returns nothing once that usage has
+// expired.
 func TestRefundByMark(t *testing.T) {
-	type back struct{ now, given, left int64 }
+	type refund struct{ now, refunded, left int64 } // now is in seconds
 	for name, c := range map[string]struct {
-		def  Def
-		back []back // of 6 events taken at 105 s, 4 of them
+		def     Def
+		refunds []refund // each asks for 4 of the 6 events taken at 105 s
 	}{
-		"bucket": {tokenBucket(10, 10*second, 10), []back{{105, 4, 8}, {109, 2, 10}, {125, 0, 10}}},
-		"fixed":  {fixed(10, 10*second), []back{{105, 4, 8}, {109, 4, 8}, {110, 0, 10}}},
-		// of what is left of a window that slides out of view, all comes back
-		"sliding": {sliding(10, 10*second), []back{{105, 4, 8}, {115, 4, 9}, {120, 0, 10}}},
-		"log":     {slidingLog(10, 10*second), []back{{105, 4, 8}, {114, 4, 8}, {115, 0, 10}}},
+		"bucket": {tokenBucket(10, 10*second, 10), []refund{{105, 4, 8}, {109, 2, 10}, {125, 0, 10}}},
+		"fixed":  {fixed(10, 10*second), []refund{{105, 4, 8}, {109, 4, 8}, {110, 0, 10}}},
+		// A previous window that counts only in part still gets the whole refund.
+		"sliding": {sliding(10, 10*second), []refund{{105, 4, 8}, {115, 4, 9}, {120, 0, 10}}},
+		"log":     {slidingLog(10, 10*second), []refund{{105, 4, 8}, {114, 4, 8}, {115, 0, 10}}},
 	} {
-		for _, b := range c.back {
+		for _, b := range c.refunds {
 			tab := New(Config{Record: true})
 			l := define(t, tab, name, c.def)
 			tab.Take(l, 7, 105*second, 6)
 			mark := tab.Mark(l, 105*second)
 			tab.Drain(false, discardDelta)
-			if got := tab.Refund(l, 7, b.now*second, 4, mark); got != b.given {
-				t.Errorf("%s at %d s: refunded %d, want %d", name, b.now, got, b.given)
+			if got := tab.Refund(l, 7, b.now*second, 4, mark); got != b.refunded {
+				t.Errorf("%s at %d s: refunded %d, want %d", name, b.now, got, b.refunded)
 			}
 			if got := tab.Peek(l, 7, b.now*second, 0).Remaining; got != b.left {
 				t.Errorf("%s at %d s: %d remain, want %d", name, b.now, got, b.left)
@@ -90,8 +91,8 @@ func TestRefundByMark(t *testing.T) {
 			for _, n := range flushByKey(tab)[limitKey{l, 7}] {
 				sum += n
 			}
-			if sum != -b.given {
-				t.Errorf("%s at %d s: told of %d events, want %d", name, b.now, sum, -b.given)
+			if sum != -b.refunded {
+				t.Errorf("%s at %d s: flushed %d events, want %d", name, b.now, sum, -b.refunded)
 			}
 			checkInvariants(t, tab)
 		}
@@ -109,7 +110,7 @@ func TestRefundOfSentAndUnsent(t *testing.T) {
 	tab.Refund(l, 7, 106*second, 1, Row{Start: 105 * second})
 	want := map[Row]int64{{Start: 101 * second}: -2, {Start: 105 * second}: 3}
 	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
-		t.Errorf("told %v, want %v", got, want)
+		t.Errorf("flushed %v, want %v", got, want)
 	}
 }
 
@@ -122,7 +123,7 @@ func TestRefundBeforeItsTake(t *testing.T) {
 		t.Errorf("%d remain, want 10", got)
 	}
 	if got := tab.Take(l, 7, 5*second, 5); !got.OK || got.Remaining != 8 {
-		t.Errorf("a take of 5: %+v, want 8 remaining", got)
+		t.Errorf("a take of 5: got %+v, want 8 remaining", got)
 	}
 	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 0, 10 * second}: 5}) {
 		t.Errorf("flushed %v, want 5 events", got)
@@ -133,6 +134,7 @@ func TestRefundBeforeItsTake(t *testing.T) {
 	}
 }
 
+// Reset removes all usage, including debt, and replicates that as a refund.
 func TestReset(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
@@ -146,14 +148,14 @@ func TestReset(t *testing.T) {
 				t.Errorf("reset %d, want 13", got)
 			}
 			if got := tab.Peek(l, 7, 108*second, 0); got.Remaining != 10 || got.ResetAfter != 0 {
-				t.Errorf("then %+v, want a full key", got)
+				t.Errorf("then %+v, want the full budget", got)
 			}
 			sum := int64(0)
 			for _, n := range flushByKey(tab)[limitKey{l, 7}] {
 				sum += n
 			}
 			if sum != -12 {
-				t.Errorf("told of %d events, want 1 − 13", sum)
+				t.Errorf("flushed %d events, want 1 − 13", sum)
 			}
 			checkInvariants(t, tab)
 			tab.Sweep(hour, 1<<20, nil)
@@ -164,7 +166,7 @@ func TestReset(t *testing.T) {
 	}
 }
 
-// TestResetOfTwoWindows gives back the window before as well.
+// The reset of a sliding window also refunds the previous window.
 func TestResetOfTwoWindows(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", sliding(10, 10*second))
@@ -176,37 +178,37 @@ func TestResetOfTwoWindows(t *testing.T) {
 	}
 	want := map[Row]int64{{0, 100 * second, 10 * second}: -8, {0, 110 * second, 10 * second}: -3}
 	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
-		t.Errorf("told %v, want %v", got, want)
+		t.Errorf("flushed %v, want %v", got, want)
 	}
 }
 
-// TestRefundsDoNotReach: limits without keys, of their own or known, give nothing back.
-func TestRefundsDoNotReach(t *testing.T) {
+// Refund, Reset and Borrow do nothing under an unlimited, blocked or undefined limit.
+func TestNoRefundOrLoanWithoutARate(t *testing.T) {
 	tab := New(Config{Record: true})
 	for _, l := range []*Limit{define(t, tab, "a", Def{Kind: Unlimited}), define(t, tab, "b", Def{Kind: Blocked}), learn(t, tab, 5, Def{})} {
 		tab.Charge(l, 7, 0, Row{5, 0, 0}, 0)
 		if got := tab.Refund(l, 7, 0, 1, tab.Mark(l, 0)) + tab.Reset(l, 7, 0); got != 0 {
-			t.Errorf("%v: %d came back", l.Def().Kind, got)
+			t.Errorf("%v: refunded and reset %d events, want 0", l.Def().Kind, got)
 		}
 		if _, ok := tab.Borrow(l, 7, 0, 1); ok {
-			t.Errorf("%v: borrowed", l.Def().Kind)
+			t.Errorf("%v: Borrow succeeded, want a denial", l.Def().Kind)
 		}
 	}
 }
 
-// TestHold: what is held counts here, and is not told; what a take settles still is.
+// A hold counts locally like a take, but leaves no delta to flush.
 func TestHold(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		if got := tab.Hold(l, 7, 5*second, 4); !got.OK || got.Remaining != 6 {
-			t.Errorf("%s: %+v, want 6 left", name, got)
+			t.Errorf("%s: got %+v, want 6 left", name, got)
 		}
 		if got := tab.Hold(l, 7, 5*second, 7); got.OK || got.RetryAfter < 1 {
-			t.Errorf("%s: %+v, want a refusal", name, got)
+			t.Errorf("%s: got %+v, want a denial", name, got)
 		}
 		if got := flushByKey(tab); len(got) > 0 {
-			t.Errorf("%s: told %v, want nothing", name, got)
+			t.Errorf("%s: flushed %v, want nothing", name, got)
 		}
 		if allowed, denied := l.Counts(); allowed != 4 || denied != 7 {
 			t.Errorf("%s: %d allowed, %d denied, want 4 and 7", name, allowed, denied)
@@ -222,6 +224,8 @@ func TestHold(t *testing.T) {
 	}
 }
 
+// Borrow puts a bucket into debt, by at most a burst at a time, and returns the wait for the
+// events. Other algorithms do not lend.
 func TestBorrow(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", tokenBucket(1, second, 2))
@@ -234,38 +238,38 @@ func TestBorrow(t *testing.T) {
 		t.Errorf("two: wait %d, %v, want 5 s", wait, ok)
 	}
 	if _, ok := tab.Borrow(l, 7, 10*second, 3); ok {
-		t.Error("borrowed more than the burst")
+		t.Error("Borrow of more than the burst succeeded, want a denial")
 	}
 	if got := tab.Take(l, 7, 10*second, 1); got.OK || got.RetryAfter != 6*second {
-		t.Errorf("a take then: %+v, want to wait for 6 s", got)
+		t.Errorf("a take then: got %+v, want to wait for 6 s", got)
 	}
 	if got := tab.Refund(l, 7, 10*second, 2, Row{}); got != 2 {
 		t.Errorf("refunded %d, want 2", got)
 	}
 	if got := flushByKey(tab)[limitKey{l, 7}]; len(got) != 1 || got[Row{Start: 10 * second}] != 5 {
-		t.Errorf("told %v, want 5 events from 10 s", got)
+		t.Errorf("flushed %v, want 5 events from 10 s", got)
 	}
-	for n := 0; ; n++ { // as far ahead as it goes
+	for n := 0; ; n++ { // up to the largest debt
 		wait, ok := tab.Borrow(l, 7, 10*second, 2)
 		if !ok {
 			break
 		}
 		if got := tab.Peek(l, 7, 10*second, 1).RetryAfter; got != wait+second {
-			t.Fatalf("%d: borrowed ahead by %d s, then a take waits for %d", n, wait, got)
+			t.Fatalf("loan %d waits for %d ns and the next take for %d, want a second longer", n, wait, got)
 		}
 	}
 	if got := tab.Take(l, 7, 10*second, 1); got.OK {
-		t.Error("admitted after all that")
+		t.Error("a take at the largest debt was allowed, want a denial")
 	}
 	for name, d := range allAlgorithms(10, second) {
 		if _, ok := tab.Borrow(define(t, tab, name, d), 7, 0, 1); ok != (d.Kind == Bucket) {
-			t.Errorf("%s: borrowed: %v", name, ok)
+			t.Errorf("%s: Borrow = %v, want true only for a bucket", name, ok)
 		}
 	}
 	checkInvariants(t, tab)
 }
 
-// TestLogsGoWithTheirEntries: no log outlives its entry.
+// No log outlives its entry.
 func TestLogsGoWithTheirEntries(t *testing.T) {
 	tab := New(Config{MaxKeys: 1000})
 	l := define(t, tab, "x", slidingLog(5, second))
@@ -278,14 +282,14 @@ func TestLogsGoWithTheirEntries(t *testing.T) {
 	}
 	tab.Sweep(20*second, 1, nil)
 	if got := len(tab.shards[0].side.logs.logs); got != 10 {
-		t.Errorf("%d places for logs, want 10", got)
+		t.Errorf("%d allocated logs, want 10", got)
 	}
 	for i := range 10 {
 		if got := tab.Peek(l, keyHash(i), 20*second, 0).Remaining; got != 4 {
 			t.Errorf("key %d: %d remain, want 4", i, got)
 		}
 	}
-	define(t, tab, "x", fixed(5, 10*second)) // what is converted needs no log
+	define(t, tab, "x", fixed(5, 10*second)) // a converted entry frees its log
 	for i := range 10 {
 		if got := tab.Peek(l, keyHash(i), 20*second, 0).Remaining; got != 4 {
 			t.Errorf("key %d: %d remain, want 4", i, got)
@@ -293,13 +297,14 @@ func TestLogsGoWithTheirEntries(t *testing.T) {
 	}
 	checkInvariants(t, tab)
 	if free := tab.shards[0].side.logs.free; len(free) != 10 {
-		t.Errorf("%d free places, want 10", len(free))
+		t.Errorf("%d free logs, want 10", len(free))
 	}
 	if window.MaxEvents > dumpEvents {
-		t.Error("a log does not fit one step of a dump")
+		t.Error("window.MaxEvents exceeds dumpEvents, so a log does not fit one step of a snapshot")
 	}
 }
 
+// countIndex finds the counts of the current window and the two before it, and no others (-1).
 func TestCountIndex(t *testing.T) {
 	d := sliding(10, hour)
 	f := d.Window.Frame(10 * hour)
@@ -311,16 +316,17 @@ func TestCountIndex(t *testing.T) {
 	}
 }
 
+// DropCredit raises a negative count to zero, and leaves a positive one alone.
 func TestDropCredit(t *testing.T) {
 	for n, credit := range map[int64]bool{-1: true, 1: false} {
 		k := newOneKey(t, fixed(10, hour))
 		k.charge(n)
 		if got := k.l.HasCredit(1, 0); got != credit {
-			t.Errorf("count of %d: HasCredit is %v", n, got)
+			t.Errorf("count of %d: HasCredit is %v, want %v", n, got, credit)
 		}
 		k.tab.DropCredit(k.l, 1, 0)
 		if k.l.HasCredit(1, 0) {
-			t.Errorf("count of %d: the credit stayed", n)
+			t.Errorf("count of %d: HasCredit is true after DropCredit, want false", n)
 		}
 		k.charge(3)
 		k.wantUsage(3+max(n, 0), fixed(10, hour))
@@ -334,7 +340,7 @@ func TestExpiredTakeRefundsNoLaterEvents(t *testing.T) {
 		k.take(4)
 		k.at(100).take(3)
 		if got := k.tab.Refund(k.l, 1, k.now, 4, mark); got != 0 {
-			t.Errorf("%+v: refunded %d", d, got)
+			t.Errorf("%+v: refunded %d, want 0", d, got)
 		}
 		k.wantUsage(3, d)
 	}
@@ -346,7 +352,7 @@ func TestExemptKeyGetsNoRefund(t *testing.T) {
 	k.take(10)
 	k.override(Def{Kind: Unlimited})
 	if got := k.tab.Refund(k.l, 1, 0, 4, Row{}); got != 0 {
-		t.Errorf("refunded %d", got)
+		t.Errorf("refunded %d, want 0", got)
 	}
 	k.wantUsage(10, slowRate)
 }
@@ -358,10 +364,11 @@ func TestResetIsRemembered(t *testing.T) {
 	before := k.l.Resets()
 	k.tab.Reset(k.l, 1, second)
 	if got := k.l.LastReset(1); got != hour+second || !k.l.ResetSince(1, before) {
-		t.Errorf("LastReset = %d, ResetSince = %v", got, k.l.ResetSince(1, before))
+		t.Errorf("LastReset = %d, ResetSince = %v, want %d and true", got, k.l.ResetSince(1, before), hour+second)
 	}
 }
 
+// A refund preserves a very large debt that real usage left, but not one that a clock error left.
 func TestRefundOfAVeryLargeDebt(t *testing.T) {
 	small := tokenBucket(1, hour, 2)
 	t.Run("left by a larger plan", func(t *testing.T) {
@@ -380,6 +387,7 @@ func TestRefundOfAVeryLargeDebt(t *testing.T) {
 	})
 }
 
+// A refund does not change a count that is already negative.
 func TestRefundKeepsCredit(t *testing.T) {
 	k := newOneKey(t, fixed(10, hour))
 	if k.l.HasCredit(1, 0) {
@@ -387,7 +395,7 @@ func TestRefundKeepsCredit(t *testing.T) {
 	}
 	k.charge(-3)
 	if got := k.tab.Refund(k.l, 1, 0, 1, k.l.MarkFor(1, 0)); got != 0 {
-		t.Errorf("refunded %d", got)
+		t.Errorf("refunded %d, want 0", got)
 	}
 	k.charge(5)
 	k.wantUsage(2, fixed(10, hour))
@@ -400,7 +408,7 @@ func TestRefundOfALocalLimitIsNotSent(t *testing.T) {
 		l := define(t, tab, name, d)
 		tab.Take(l, 1, 0, 5)
 		if n, sent := tab.Refund(l, 1, 0, 2, tab.Mark(l, 0)), flushByKey(tab); n != 2 || len(sent) > 0 {
-			t.Errorf("%s: refunded %d and sent %v", name, n, sent)
+			t.Errorf("%s: refunded %d and sent %v, want 2 and nothing", name, n, sent)
 		}
 	}
 }

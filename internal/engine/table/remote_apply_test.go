@@ -9,34 +9,36 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
+// Charge applies a remote delta as of its start, discards usage beyond the allowed debt, and does
+// not replicate it again. The bucket refills one event a second, and has a burst of 10.
 func TestCharge(t *testing.T) {
 	const never = math.MaxInt64
-	type amount struct{ now, n, start, debt int64 }
+	type remote struct{ now, n, start, debt int64 }
 	for name, c := range map[string]struct {
-		charges []amount
-		at      int64
-		want    Result // of a peek for 1
-		forgave int64  // -1: some
+		charges   []remote
+		at        int64
+		want      Result // of a peek for 1
+		discarded int64  // -1 means any positive number
 	}{
-		"fresh":       {[]amount{{0, 4, 0, 0}}, 0, Result{true, 6, 0, 4 * second}, 0},
-		"adds up":     {[]amount{{0, 4, 0, 0}, {0, 3, 0, 0}}, 0, Result{true, 3, 0, 7 * second}, 0},
-		"from before": {[]amount{{5 * second, 4, 3 * second, 0}}, 5 * second, Result{true, 8, 0, 2 * second}, 0},
-		"long over":   {[]amount{{50 * second, 4, 3 * second, 0}}, 50 * second, Result{true, 10, 0, 0}, 0},
-		"debt":        {[]amount{{0, 14, 0, 100 * second}}, 0, Result{false, 0, 5 * second, 14 * second}, 0},
-		// More than the limit is a debt of one burst at most.
-		"debt bounded": {[]amount{{0, 1000, 0, 10 * second}}, 0, Result{false, 0, 11 * second, 20 * second}, 980},
-		"no debt":      {[]amount{{0, 1000, 0, 0}}, 0, Result{false, 0, second, 10 * second}, 990},
-		"refund":       {[]amount{{0, 4, 0, 0}, {0, -3, 0, 0}}, 0, Result{true, 9, 0, second}, 0},
-		"refund too great": {
-			[]amount{{0, 4, 0, 0}, {0, -3000, 0, 0}}, 0, Result{true, 10, 0, 0}, 0,
+		"fresh":           {[]remote{{0, 4, 0, 0}}, 0, Result{true, 6, 0, 4 * second}, 0},
+		"adds up":         {[]remote{{0, 4, 0, 0}, {0, 3, 0, 0}}, 0, Result{true, 3, 0, 7 * second}, 0},
+		"partly refilled": {[]remote{{5 * second, 4, 3 * second, 0}}, 5 * second, Result{true, 8, 0, 2 * second}, 0},
+		"refilled":        {[]remote{{50 * second, 4, 3 * second, 0}}, 50 * second, Result{true, 10, 0, 0}, 0},
+		"debt":            {[]remote{{0, 14, 0, 100 * second}}, 0, Result{false, 0, 5 * second, 14 * second}, 0},
+		// Usage beyond the limit leaves at most the allowed debt, here one burst.
+		"debt bounded": {[]remote{{0, 1000, 0, 10 * second}}, 0, Result{false, 0, 11 * second, 20 * second}, 980},
+		"no debt":      {[]remote{{0, 1000, 0, 0}}, 0, Result{false, 0, second, 10 * second}, 990},
+		"refund":       {[]remote{{0, 4, 0, 0}, {0, -3, 0, 0}}, 0, Result{true, 9, 0, second}, 0},
+		"refund too large": {
+			[]remote{{0, 4, 0, 0}, {0, -3000, 0, 0}}, 0, Result{true, 10, 0, 0}, 0,
 		},
-		"nothing": {[]amount{{0, 0, 0, 0}}, 0, Result{true, 10, 0, 0}, 0},
-		// so far ahead that only the clock can have gone back: empty, and back in time
-		"far future":   {[]amount{{0, 1, never, never}}, 0, Result{false, 0, second, 10 * second}, 0},
-		"great":        {[]amount{{0, never, 0, 0}, {0, never, 0, 0}}, 0, Result{false, 0, second, 10 * second}, -1},
-		"from minus":   {[]amount{{0, 3, math.MinInt64, 0}}, 0, Result{true, 10, 0, 0}, 0},
-		"least":        {[]amount{{0, 4, 0, 0}, {0, math.MinInt64, math.MinInt64, math.MinInt64}}, 0, Result{true, 10, 0, 0}, 0},
-		"debt is kept": {[]amount{{0, 15, 0, 10 * second}, {0, 3, 0, 0}}, 0, Result{false, 0, 6 * second, 15 * second}, 3},
+		"nothing": {[]remote{{0, 0, 0, 0}}, 0, Result{true, 10, 0, 0}, 0},
+		// Only a clock that went backwards explains this start, so the bucket is empty as of now.
+		"far future":      {[]remote{{0, 1, never, never}}, 0, Result{false, 0, second, 10 * second}, 0},
+		"largest count":   {[]remote{{0, never, 0, 0}, {0, never, 0, 0}}, 0, Result{false, 0, second, 10 * second}, -1},
+		"earliest start":  {[]remote{{0, 3, math.MinInt64, 0}}, 0, Result{true, 10, 0, 0}, 0},
+		"smallest values": {[]remote{{0, 4, 0, 0}, {0, math.MinInt64, math.MinInt64, math.MinInt64}}, 0, Result{true, 10, 0, 0}, 0},
+		"debt is kept":    {[]remote{{0, 15, 0, 10 * second}, {0, 3, 0, 0}}, 0, Result{false, 0, 6 * second, 15 * second}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: true})
@@ -48,18 +50,18 @@ func TestCharge(t *testing.T) {
 			if got != c.want {
 				t.Errorf("then a take of 1 = %+v, want %+v", got, c.want)
 			}
-			if got := tab.Stats().Forgiven; got != c.forgave && !(c.forgave < 0 && got > 0) {
-				t.Errorf("forgiven %d, want %d", got, c.forgave)
+			if got := tab.Stats().Forgiven; got != c.discarded && !(c.discarded < 0 && got > 0) {
+				t.Errorf("discarded %d events, want %d", got, c.discarded)
 			}
 			if all, _, _ := flushDeltas(tab, false); len(all) > 0 {
-				t.Errorf("a charge is not news: %v", all)
+				t.Errorf("flushed %v after remote deltas, want nothing", all)
 			}
 			checkInvariants(t, tab)
 		})
 	}
 }
 
-// TestChargeOfLimitsWithoutEntries: nothing to keep.
+// An unlimited or blocked limit creates no entries and no deltas.
 func TestChargeOfLimitsWithoutEntries(t *testing.T) {
 	tab := New(Config{Record: true})
 	for _, k := range []Kind{Unlimited, Blocked} {
@@ -71,22 +73,22 @@ func TestChargeOfLimitsWithoutEntries(t *testing.T) {
 		t.Errorf("%d keys, want none", got)
 	}
 	if all, _, _ := flushDeltas(tab, false); len(all) > 0 {
-		t.Errorf("news of %v, want none", all)
+		t.Errorf("flushed %v, want none", all)
 	}
 }
 
-// TestChargeBeforeDefinition: a batch for a limit that this node does not
-// know is kept, and right when the limit appears.
+// Deltas for an undefined limit are kept, and count once it is defined locally or learned from a
+// peer.
 func TestChargeBeforeDefinition(t *testing.T) {
 	for name, c := range map[string]struct {
 		charges []delta
 		want    Result // of a peek for 1 at 10 s
 	}{
-		"one":       {[]delta{{n: 4, start: 10 * second}}, Result{true, 6, 0, 4 * second}},
-		"two":       {[]delta{{n: 4, start: 10 * second}, {n: 3, start: 9 * second}}, Result{true, 3, 0, 7 * second}},
-		"refund":    {[]delta{{n: 4, start: 10 * second}, {n: -3, start: 9 * second}}, Result{true, 9, 0, second}},
-		"long over": {[]delta{{n: 4, start: 3 * second}}, Result{true, 10, 0, 0}},
-		// what is unknown never locks a key out for longer than one burst
+		"one":      {[]delta{{n: 4, start: 10 * second}}, Result{true, 6, 0, 4 * second}},
+		"two":      {[]delta{{n: 4, start: 10 * second}, {n: 3, start: 9 * second}}, Result{true, 3, 0, 7 * second}},
+		"refund":   {[]delta{{n: 4, start: 10 * second}, {n: -3, start: 9 * second}}, Result{true, 9, 0, second}},
+		"refilled": {[]delta{{n: 4, start: 3 * second}}, Result{true, 10, 0, 0}},
+		// Such deltas leave a debt of at most one burst.
 		"many": {[]delta{{n: 4000, start: 10 * second}}, Result{false, 0, 11 * second, 20 * second}},
 	} {
 		for _, way := range []string{"define", "learn"} {
@@ -94,29 +96,29 @@ func TestChargeBeforeDefinition(t *testing.T) {
 				tab := New(Config{Record: true})
 				l := learn(t, tab, ID("later"), Def{})
 				if l.Defined() || l.Def().Kind != Unknown {
-					t.Fatalf("defined: %v, %+v", l.Defined(), l.Def())
+					t.Fatalf("defined: %v, %+v, want an undefined limit", l.Defined(), l.Def())
 				}
 				for _, k := range c.charges {
 					charge(tab, l, 7, 10*second, k.n, k.start, 1000*second)
 				}
 				if got := tab.Take(l, 7, 10*second, 1); got.OK || got.RetryAfter != bucket.Never {
-					t.Errorf("take of an unknown limit: %+v", got)
+					t.Errorf("take of an unknown limit: got %+v, want a denial with RetryAfter Never", got)
 				}
 				d := tokenBucket(1, second, 10)
 				if way == "define" {
 					if got := define(t, tab, "later", d); got != l {
-						t.Error("defined, the limit has another handle")
+						t.Error("Define returned another *Limit than Learn, want the same")
 					}
 				} else {
 					learn(t, tab, ID("later"), d)
 				}
 				if got := tab.Peek(l, 7, 10*second, 1); got != c.want {
-					t.Errorf("peek: %+v, want %+v", got, c.want)
+					t.Errorf("peek: got %+v, want %+v", got, c.want)
 				}
 				charge(tab, l, 7, 10*second, -1, 0, 0) // converts
 				charge(tab, l, 7, 10*second, 1, 0, 1000*second)
 				if got := tab.Peek(l, 7, 10*second, 1); got.Remaining != min(c.want.Remaining, 9) && got != c.want {
-					t.Errorf("converted: %+v, want %+v", got, c.want)
+					t.Errorf("converted: got %+v, want %+v", got, c.want)
 				}
 				checkInvariants(t, tab)
 			})
@@ -124,8 +126,9 @@ func TestChargeBeforeDefinition(t *testing.T) {
 	}
 }
 
-// TestSweepSettlesTheUnknown: entries of a limit that turns out to be none go away.
-func TestSweepSettlesTheUnknown(t *testing.T) {
+// A sweep keeps the entries of an undefined limit. Once the limit is defined, it removes them if
+// they are idle or the limit has no rate.
+func TestSweepOfDeltasThatPrecededTheDefinition(t *testing.T) {
 	for _, c := range []struct {
 		def  Def
 		keys int
@@ -150,7 +153,7 @@ func TestSweepSettlesTheUnknown(t *testing.T) {
 	}
 }
 
-// TestChargeAnything: no amount of a peer harms, whatever its terms and times.
+// Takes give consistent results after any remote deltas, however extreme their counts and times.
 func TestChargeAnything(t *testing.T) {
 	rnd := testkit.Rand(t)
 	number := func() int64 {
@@ -178,7 +181,7 @@ func TestChargeAnything(t *testing.T) {
 		for i := range 150 {
 			for _, l := range limits {
 				if got := tab.Take(l, keyHash(i), 1000*second, 1); got.Remaining < 0 || got.Remaining > 7 || got.OK == (got.RetryAfter > 0) {
-					t.Fatalf("round %d: %+v", round, got)
+					t.Fatalf("round %d: got %+v, want 0 to 7 remaining, and a wait only if denied", round, got)
 				}
 			}
 		}
@@ -186,7 +189,7 @@ func TestChargeAnything(t *testing.T) {
 	}
 }
 
-// By how much peers and this node have overspent a key is known to its limit, once.
+// Exceeded returns the largest overshoot of any key since the previous call.
 func TestExceeded(t *testing.T) {
 	const minute = 60 * 1_000_000_000
 	for name, d := range map[string]Def{
@@ -211,16 +214,16 @@ func TestExceeded(t *testing.T) {
 		tab.Take(l, l.Hash("ann"), now, 10)
 		charge("bob", 10)
 		if got := l.Exceeded(); got != 0 {
-			t.Errorf("%s: got %d beyond of two keys at the limit", name, got)
+			t.Errorf("%s: Exceeded = %d with two keys at the limit, want 0", name, got)
 		}
 		charge("ann", 7)
 		charge("ann", 2)
 		charge("bob", 3)
 		if got := l.Exceeded(); got != 9 {
-			t.Errorf("%s: got %d beyond, want 9", name, got)
+			t.Errorf("%s: Exceeded = %d, want 9", name, got)
 		}
 		if got := l.Exceeded(); got != 0 {
-			t.Errorf("%s: got %d beyond, told before", name, got)
+			t.Errorf("%s: Exceeded = %d on the next call, want 0", name, got)
 		}
 	}
 }

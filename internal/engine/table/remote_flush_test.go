@@ -8,23 +8,24 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// Drain flushes the allowed takes of a shared limit once, as one delta per key.
 func TestDrain(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", tokenBucket(1, second, 100))
 	local := define(t, tab, "local", Def{Kind: Bucket, Bucket: l.Def().Bucket})
 	tab.Take(l, 7, 3*second, 1)
 	tab.Take(l, 8, 4*second, 1)
-	tab.Take(l, 8, 4*second, 100) // refused
+	tab.Take(l, 8, 4*second, 100) // denied
 	tab.Take(local, 9, 4*second, 1)
 	tab.Take(l, 7, 5*second, 2)
-	all, since, any := flushDeltas(tab, false)
+	all, since, emitted := flushDeltas(tab, false)
 	want := []delta{{l, 7, 3, 4 * second}, {l, 8, 1, 4 * second}} // 7 was full again at 4 s
-	if !any || since != math.MaxInt64 || len(all) != 2 || all[0] != want[0] && all[1] != want[0] || all[0] != want[1] && all[1] != want[1] {
-		t.Errorf("drained %v, since %d, any %v, want %v", all, since, any, want)
+	if !emitted || since != math.MaxInt64 || len(all) != 2 || all[0] != want[0] && all[1] != want[0] || all[0] != want[1] && all[1] != want[1] {
+		t.Errorf("flushed %v, since %d, emitted %v, want %v", all, since, emitted, want)
 	}
 	checkInvariants(t, tab)
-	if all, since, any := flushDeltas(tab, false); any || since != math.MaxInt64 || len(all) > 0 {
-		t.Errorf("drained again %v, since %d, any %v", all, since, any)
+	if all, since, emitted := flushDeltas(tab, false); emitted || since != math.MaxInt64 || len(all) > 0 {
+		t.Errorf("the second flush: %v, since %d, emitted %v, want nothing", all, since, emitted)
 	}
 	tab.Take(l, 7, 200*second, 1)
 	if all, _, _ := flushDeltas(tab, false); len(all) != 1 || all[0] != (delta{l, 7, 1, 200 * second}) {
@@ -32,16 +33,17 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-func TestWithoutRecord(t *testing.T) {
+func TestNothingIsFlushedWithoutRecord(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "x", tokenBucket(1, second, 100))
 	tab.Take(l, 7, 0, 50)
-	if all, _, any := flushDeltas(tab, false); any {
-		t.Errorf("drained %v", all)
+	if all, _, emitted := flushDeltas(tab, false); emitted {
+		t.Errorf("flushed %v, want nothing", all)
 	}
 }
 
-// TestUrgency checks the rule: urgent if |unsent| ≥ max(1, remaining/2N).
+// With N nodes, a key is urgent if |unsent| ≥ max(1, remaining/2N). Under this limit, a single
+// unsent event is not urgent while one remains for each other node.
 func TestUrgency(t *testing.T) {
 	for _, c := range []struct {
 		nodes         int
@@ -69,17 +71,18 @@ func TestUrgency(t *testing.T) {
 		const at = second / 10 // no event refills by 2*at
 		tab.Take(l, 7, at, c.taken)
 		charge(tab, l, 7, 2*at, c.charge, 2*at, hour)
-		all, since, any := flushDeltas(tab, true)
-		if any != c.urgent || (pokes == 1) != c.urgent || pokes > 1 {
-			t.Errorf("%+v: urgent %v, %d pokes", c, any, pokes)
+		all, since, emitted := flushDeltas(tab, true)
+		if emitted != c.urgent || (pokes == 1) != c.urgent || pokes > 1 {
+			t.Errorf("%+v: urgent %v, %d pokes, want %v, and 1 poke only if urgent", c, emitted, pokes, c.urgent)
 		}
-		if any && (len(all) != 1 || all[0].n != c.taken || since != at && since != 2*at) {
-			t.Errorf("%+v: drained %v since %d", c, all, since)
+		if emitted && (len(all) != 1 || all[0].n != c.taken || since != at && since != 2*at) {
+			t.Errorf("%+v: flushed %v since %d, want one delta of %d since %d or %d", c, all, since, c.taken, at, 2*at)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
+// Only the first entry that becomes urgent after a flush calls Config.Poke.
 func TestPokesOncePerDrain(t *testing.T) {
 	pokes := 0
 	tab := New(Config{Record: true, Poke: func() { pokes++ }})
@@ -94,23 +97,22 @@ func TestPokesOncePerDrain(t *testing.T) {
 	tab.Take(l, 1<<63, 90, 1) // not urgent
 	all, since, _ := flushDeltas(tab, true)
 	if len(all) != 10 || since != 100 {
-		t.Errorf("drained %d entries since %d, want 10 since 100", len(all), since)
+		t.Errorf("flushed %d entries since %d, want 10 since 100", len(all), since)
 	}
 	tab.Take(l, 1<<63, 300, 6)
 	if pokes != 2 {
-		t.Errorf("%d pokes after the drain, want 2", pokes)
+		t.Errorf("%d pokes after the flush, want 2", pokes)
 	}
 	tab.Take(l, 1<<62, 400, 9)
 	all, since, _ = flushDeltas(tab, false)
 	if len(all) != 2 || since != 300 {
-		t.Errorf("drained %v since %d, want two entries since 300", all, since)
+		t.Errorf("flushed %v since %d, want two entries since 300", all, since)
 	}
 	checkInvariants(t, tab)
 }
 
-// TestDrainIsWhatWasTaken: over many takes and drains of either kind, the sum of what
-// is emitted of a key is the sum of what was admitted, through growth, sweeps and
-// evictions, and composes to the same run.
+// A key's flushed deltas add up to its allowed takes, through urgent and full flushes, growth,
+// sweeps and evictions.
 func TestDrainIsWhatWasTaken(t *testing.T) {
 	for seed := range testkit.Seeds(t, 4) {
 		rnd := rand.New(rand.NewPCG(seed, 5))
@@ -121,14 +123,14 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 			l    *Limit
 			hash uint64
 		}
-		taken, told := map[id]int64{}, map[id]int64{}
+		taken, flushed := map[id]int64{}, map[id]int64{}
 		now := int64(0)
 		emit := func(l *Limit, hash uint64, r Row) {
 			n, start := r.N, r.Start
 			if n <= 0 || start > now+1 { // times are rounded up
-				t.Fatalf("seed %d: emitted %d events from %d at %d", seed, n, start, now)
+				t.Fatalf("seed %d: emitted %d events from %d at %d, want a positive count that is not in the future", seed, n, start, now)
 			}
-			told[id{l, hash}] += n
+			flushed[id{l, hash}] += n
 		}
 		for range 20_000 {
 			now += rnd.Int64N(second / 100)
@@ -158,24 +160,25 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 		}
 		tab.Drain(false, emit)
 		for k, n := range taken {
-			if told[k] != n {
-				t.Errorf("seed %d: key %#x: told %d, taken %d", seed, k.hash, told[k], n)
+			if flushed[k] != n {
+				t.Errorf("seed %d: key %#x: flushed %d events, want the %d taken", seed, k.hash, flushed[k], n)
 			}
 		}
-		if len(told) != len(taken) {
-			t.Errorf("seed %d: told of %d keys, taken of %d", seed, len(told), len(taken))
+		if len(flushed) != len(taken) {
+			t.Errorf("seed %d: flushed %d keys, want %d", seed, len(flushed), len(taken))
 		}
 		checkInvariants(t, tab)
 	}
 }
 
-// TestUrgencyOfOtherKinds: windows and logs, charges and refunds, go by the same rule.
+// The rule of TestUrgency holds for every algorithm, and after remote deltas, holds and refunds. "8
+// of 92/10" means 8 unsent events, 92 remaining, and 2N = 10.
 func TestUrgencyOfOtherKinds(t *testing.T) {
 	for name, d := range allAlgorithms(100, 60*second) {
 		tab := New(Config{Record: true})
 		tab.SetNodes(5)
 		l := define(t, tab, name, d)
-		urgent := func(what string, want bool) {
+		wantUrgent := func(what string, want bool) {
 			t.Helper()
 			if _, _, got := flushDeltas(tab, true); got != want {
 				t.Errorf("%s, %s: urgent %v, want %v", name, what, got, want)
@@ -184,23 +187,23 @@ func TestUrgencyOfOtherKinds(t *testing.T) {
 		}
 		mark := tab.Mark(l, second)
 		tab.Take(l, 7, second, 8)
-		urgent("8 of 92/10", false)
+		wantUrgent("8 of 92/10", false)
 		tab.Charge(l, 7, second, Row{60, second, 0}, hour)
-		urgent("8 of 32/10", true)
+		wantUrgent("8 of 32/10", true)
 		tab.Take(l, 7, second, 1)
-		urgent("1 of 31/10", false)
+		wantUrgent("1 of 31/10", false)
 		tab.Hold(l, 7, second, 25)
-		urgent("1, with 6 left for 4 other nodes", false)
+		wantUrgent("1, with 6 left for 4 other nodes", false)
 		tab.Hold(l, 7, second, 3)
-		urgent("1, with 3 left", true)
+		wantUrgent("1, with 3 left", true)
 		tab.Take(l, 7, second, 1)
-		urgent("1, with 2 left", true)
+		wantUrgent("1, with 2 left", true)
 		tab.Refund(l, 7, second, 10, mark)
-		if name != "log" { // whose refunds go with the next drain of everything
-			urgent("-10 of 12/10", true)
+		if name != "log" { // a log's refunds wait for the next full flush
+			wantUrgent("-10 of 12/10", true)
 		}
 		if got := flushByKey(tab); name == "log" && len(got) != 1 || name != "log" && len(got) != 0 {
-			t.Errorf("%s: then told %v", name, got)
+			t.Errorf("%s: then flushed %v, want one key for a log, and none otherwise", name, got)
 		}
 	}
 }

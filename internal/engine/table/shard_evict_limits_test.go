@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// In a full table, one limit (the holder) can yield an entry to another (the claimant). The longer
+// the holder's usage lasts compared with the claimant's, the more evidence of a flood that takes.
 func TestHolderYields(t *testing.T) {
 	for _, c := range []struct {
 		contest shareContest
@@ -24,32 +26,34 @@ func TestHolderYields(t *testing.T) {
 	} {
 		c.contest.claimantLifetime = 2
 		if got := c.contest.holderYields(); got != c.want {
-			t.Errorf("%+v: got %v", c.contest, got)
+			t.Errorf("%+v: got %v, want %v", c.contest, got, c.want)
 		}
 	}
 }
 
+// Whether a limit exceeds its share of a shard depends on both limits' keys and misfits. A misfit
+// is a new key that had to evict usage or use the overflow entry.
 func TestExceedsShare(t *testing.T) {
 	tab := New(Config{})
 	short, long := define(t, tab, "short", tokenBucket(1, second, 1)).index, define(t, tab, "long", fixed(1, hour)).index
-	of := func(limit uint32, keys int32, misfits int64) share {
+	shareOf := func(limit uint32, keys int32, misfits int64) share {
 		return share{limit: limit, keys: keys, misfits: misfits}
 	}
 	for _, c := range []struct {
 		holder, claimant share
 		want             bool
 	}{
-		{of(short, 20, 0), of(long, 0, 0), false}, // twice the minimum share of 320
-		{of(short, 21, 0), of(long, 0, 0), true},
-		{of(short, 50, 0), of(long, 49, 0), false},
-		{of(short, 50, 0), of(long, 48, 0), true},
-		{of(short, 50, 1), of(long, 0, 10), true},
-		{of(short, 50, 1), of(long, 0, 11), false}, // the claimant floods
-		{of(long, 300, 20), of(short, 20, 0), false},
-		{of(long, 300, 21), of(short, 20, 0), true},
+		{shareOf(short, 20, 0), shareOf(long, 0, 0), false}, // twice the minimum share of 320
+		{shareOf(short, 21, 0), shareOf(long, 0, 0), true},
+		{shareOf(short, 50, 0), shareOf(long, 49, 0), false},
+		{shareOf(short, 50, 0), shareOf(long, 48, 0), true},
+		{shareOf(short, 50, 1), shareOf(long, 0, 10), true},
+		{shareOf(short, 50, 1), shareOf(long, 0, 11), false}, // the claimant floods
+		{shareOf(long, 300, 20), shareOf(short, 20, 0), false},
+		{shareOf(long, 300, 21), shareOf(short, 20, 0), true},
 	} {
 		if got := tab.exceedsShare(&c.holder, &c.claimant, 320, 0); got != c.want {
-			t.Errorf("%+v against %+v: got %v", c.holder, c.claimant, got)
+			t.Errorf("%+v against %+v: got %v, want %v", c.holder, c.claimant, got, c.want)
 		}
 	}
 }
@@ -75,7 +79,7 @@ func TestExhaustedKeysYieldOnlyAnExcess(t *testing.T) {
 		tab, l := fullTable(t, 20, false, 1, tokenBucket(1, hour, 1))
 		tab.Take(define(t, tab, "claimant", tokenBucket(1, per, 1)), 100, 0, 1)
 		if got := l.Displaced() != 0; got != evicted {
-			t.Errorf("claimant per %d ns: evicted is %v", per, got)
+			t.Errorf("claimant per %d ns: evicted is %v, want %v", per, got, evicted)
 		}
 	}
 }
@@ -87,7 +91,7 @@ func takeKeys(tab *Table, l *Limit, from, to int, n int64) {
 	}
 }
 
-// keysOf returns the number of l's entries, excluding its overflow entry.
+// countKeys returns the number of l's entries, excluding its overflow entry.
 func countKeys(l *Limit) (n int) {
 	l.table.Keys(0, math.MaxUint64, func(other *Limit, hash uint64) {
 		if other == l && !l.IsOverflow(hash) {
@@ -120,7 +124,7 @@ func TestLargestExcessYieldsFirst(t *testing.T) {
 		takeKeys(tab, define(t, tab, "quota", slowRate), 0, 10, 1)
 		for i, l := range holders {
 			if got := countKeys(l); got != min(sizes[i], 40) {
-				t.Errorf("%v: the limit with %d keys has %d left", sizes, sizes[i], got)
+				t.Errorf("%v: the limit with %d keys has %d left, want %d", sizes, sizes[i], got, min(sizes[i], 40))
 			}
 		}
 	}
@@ -142,7 +146,8 @@ func TestSharesFollowTheEntries(t *testing.T) {
 	}
 }
 
-// A small limit needs an entry. It evicts either one of its own keys or one of a large limit.
+// A small limit that needs an entry evicts a one-off key (one event) of a large limit that is being
+// scanned, rather than a customer (several events) of its own. Otherwise it evicts its own key.
 func TestScannedLimitGivesUpOneOffKeys(t *testing.T) {
 	for name, c := range map[string]struct {
 		largeUsed, smallUsed int64

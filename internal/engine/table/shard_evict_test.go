@@ -9,44 +9,45 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// fullTable has n keys at hash 1… of a limit, each with `taken` events used at 0.
+// fullTable returns a table that is filled by n keys of one limit, with the hashes 1 to n. Each key
+// has used taken events at time 0.
 func fullTable(t *testing.T, n int, record bool, taken int64, d Def) (*Table, *Limit) {
 	tab := New(Config{MaxKeys: n, Record: record})
 	l := define(t, tab, "x", d)
 	for i := range n {
 		if !tab.Take(l, uint64(i+1), 0, taken).OK {
-			t.Fatalf("key %d refused", i)
+			t.Fatalf("key %d denied, want it allowed", i)
 		}
 	}
 	return tab, l
 }
 
-func TestFreshKeyTakesTheLeast(t *testing.T) {
+func TestNewKeyEvictsTheLeastUsed(t *testing.T) {
 	tab, l := fullTable(t, 7, false, 5, tokenBucket(1, second, 10))
-	charge(tab, l, 3, 0, -2, 0, 0) // carries least
+	charge(tab, l, 3, 0, -2, 0, 0) // now the least used
 	tab.Take(l, 4, 0, 2)
 	if got := tab.Take(l, 100, 0, 1); !got.OK || got.Remaining != 9 {
-		t.Errorf("the fresh key: %+v", got)
+		t.Errorf("the new key: got %+v, want OK and 9 remaining", got)
 	}
-	for hash, want := range map[uint64]int64{1: 5, 2: 5, 3: 10, 4: 3, 5: 5, 6: 5, 7: 5} { // 3 is forgotten
+	for hash, want := range map[uint64]int64{1: 5, 2: 5, 3: 10, 4: 3, 5: 5, 6: 5, 7: 5} { // 3 was evicted
 		if got := tab.Peek(l, hash, 0, 0).Remaining; got != want {
 			t.Errorf("key %d: %d remain, want %d", hash, got, want)
 		}
 	}
 	if got := tab.Stats(); got.Evicted != 1 || got.Overflowed != 0 || got.Keys != 7 {
-		t.Errorf("%+v, want one evicted", got)
+		t.Errorf("got %+v, want one evicted", got)
 	}
 	checkInvariants(t, tab)
 }
 
-func TestFreshKeyTakesTheResting(t *testing.T) {
+func TestNewKeyReplacesAnIdleEntry(t *testing.T) {
 	tab, l := fullTable(t, 7, false, 5, tokenBucket(1, second, 10))
 	charge(tab, l, 5, 0, -4, 0, 0)
 	if got := tab.Take(l, 100, 2*second, 1); !got.OK {
-		t.Errorf("the fresh key: %+v", got)
+		t.Errorf("the new key: got %+v, want OK", got)
 	}
 	if got := tab.Stats(); got.Evicted != 0 || got.Keys != 7 {
-		t.Errorf("%+v, want none evicted", got)
+		t.Errorf("got %+v, want none evicted", got)
 	}
 	for _, hash := range []uint64{1, 2, 3, 4, 6, 7} {
 		if got := tab.Peek(l, hash, 2*second, 0).Remaining; got != 7 {
@@ -55,8 +56,8 @@ func TestFreshKeyTakesTheResting(t *testing.T) {
 	}
 }
 
-// TestNoVictim: what is at its limit, in debt, or unsent stays, and fresh keys share
-// one bucket.
+// If no key can be evicted, because all are exhausted, in debt or unsent, new keys share the budget
+// of the overflow entry.
 func TestNoVictim(t *testing.T) {
 	for name, c := range map[string]struct {
 		record bool
@@ -72,21 +73,21 @@ func TestNoVictim(t *testing.T) {
 			for hash := uint64(1); hash <= 14; hash++ {
 				charge(tab, l, hash, 0, c.charge, 0, hour)
 			}
-			ok := 0
+			allowed := 0
 			for hash := uint64(100); hash < 150; hash++ {
 				if tab.Take(l, hash, 0, 1).OK {
-					ok++
+					allowed++
 				}
 			}
-			if ok != 10 {
-				t.Errorf("%d fresh keys admitted, want the 10 of the overflow entry", ok)
+			if allowed != 10 {
+				t.Errorf("%d new keys allowed, want the 10 of the overflow entry", allowed)
 			}
-			charge(tab, l, 200, 0, 5, 0, hour) // a peer's fresh key is in the same case
+			charge(tab, l, 200, 0, 5, 0, hour) // a peer's new key overflows too
 			if got := tab.Take(l, 201, 0, 1); got.RetryAfter != 6*second {
-				t.Errorf("after a charge: %+v, want to wait for 6 s", got)
+				t.Errorf("after a charge: got %+v, want to wait for 6 s", got)
 			}
 			if got := tab.Stats(); got.Overflowed != 52 || got.Evicted != 0 || got.Keys != 14 {
-				t.Errorf("%+v, want 52 overflowed", got)
+				t.Errorf("got %+v, want 52 overflowed", got)
 			}
 			for hash := uint64(1); hash <= 14; hash++ {
 				want := max(10-c.taken-c.charge, 0)
@@ -96,7 +97,7 @@ func TestNoVictim(t *testing.T) {
 			}
 			flushDeltas(tab, false)
 			if got := tab.Take(l, 300, 100*second, 1); !got.OK || got.Remaining != 9 {
-				t.Errorf("later, with room: %+v", got)
+				t.Errorf("once the keys are idle: got %+v, want OK and 9 remaining", got)
 			}
 			checkInvariants(t, tab)
 			flushDeltas(tab, false)
@@ -119,12 +120,12 @@ func TestOverflowIsShared(t *testing.T) {
 		found = found || k == delta{l, l.overflow, 2, 0}
 	}
 	if !found {
-		t.Errorf("news %v, want 2 events of the overflow entry", all)
+		t.Errorf("flushed %v, want 2 events of the overflow entry", all)
 	}
 }
 
-// TestLeastOfEachKind: under every algorithm the least used key goes first. Exhausted keys and
-// those of another limit stay.
+// Under every algorithm the least used key goes first. Exhausted keys and those of another limit
+// stay.
 func TestLeastOfEachKind(t *testing.T) {
 	const now = 5 * second
 	for name, d := range allAlgorithms(10, 100*second) {
@@ -137,23 +138,22 @@ func TestLeastOfEachKind(t *testing.T) {
 		for i := range uint64(4) {
 			tab.Take(l, 100+i, now, 10)
 			if got := tab.Peek(l, i+1, now, 0).Remaining; got != 10 {
-				t.Errorf("%s: key %d was not the one to go: %d remain", name, i+1, got)
+				t.Errorf("%s: key %d has %d remaining, want 10 after its eviction", name, i+1, got)
 			}
 		}
 		tab.Take(l, 200, now, 1)
 		if got := tab.Stats(); got.Evicted != 4 || got.Overflowed != 1 {
-			t.Errorf("%s: %+v, want 4 evicted and one overflowed", name, got)
+			t.Errorf("%s: got %+v, want 4 evicted and one overflowed", name, got)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
-// TestIdleKeysLeave: expired windows and idle logs go with the sweeps, as full buckets do,
-// and not before.
+// Under every algorithm, a sweep removes a key soon after it becomes idle, and not before.
 func TestIdleKeysLeave(t *testing.T) {
 	for name, c := range map[string]struct {
-		def      Def
-		from, to int64 // seconds: still there; gone
+		def            Def
+		keptAt, goneAt int64 // seconds
 	}{
 		"bucket":  {tokenBucket(10, 100*second, 10), 40, 46},
 		"fixed":   {fixed(10, 100*second), 104, 106},
@@ -166,20 +166,20 @@ func TestIdleKeysLeave(t *testing.T) {
 		for i := range 100 {
 			tab.Take(l, keyHash(i), 5*second, 3)
 		}
-		tab.Sweep(c.from*second, 1<<16, nil)
+		tab.Sweep(c.keptAt*second, 1<<16, nil)
 		if got := tab.Stats().Keys; got != 100 {
-			t.Errorf("%s: %d keys at %d s, want all", name, got, c.from)
+			t.Errorf("%s: %d keys at %d s, want all", name, got, c.keptAt)
 		}
-		tab.Sweep(c.to*second, 1<<16, nil)
+		tab.Sweep(c.goneAt*second, 1<<16, nil)
 		if got := tab.Stats().Keys; got != 0 {
-			t.Errorf("%s: %d keys at %d s, want none", name, got, c.to)
+			t.Errorf("%s: %d keys at %d s, want none", name, got, c.goneAt)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
-// TestFlood: far more keys than the table holds leave memory flat and a
-// limited key limited; a key with some events used stays while others carry less.
+// A flood of new keys does not grow a full table's memory, and evicts neither an exhausted key nor
+// one with more usage than the new keys.
 func TestFlood(t *testing.T) {
 	testkit.Long(t)
 	for name, d := range allAlgorithms(10, hour) {
@@ -216,22 +216,22 @@ func testFlood(t *testing.T, d Def, record bool) {
 		}
 	}
 	if got := tab.Take(l, limited, now, 1); got.OK {
-		t.Errorf("the limited key: %+v, want a refusal", got)
+		t.Errorf("the limited key: got %+v, want a denial", got)
 	}
 	if got := tab.Peek(l, used, now, 0).Remaining; got != 2 {
 		t.Errorf("the used key: %d remain, want 2", got)
 	}
 	if got := liveHeapBytes(); got > full+full/20 {
-		t.Errorf("heap grew from %d to %d bytes", full, got)
+		t.Errorf("heap grew from %d to %d bytes, want at most 5%% more", full, got)
 	}
 	if got := tab.Stats(); got.Keys != maxKeys || got.Overflowed != 0 {
-		t.Errorf("%+v, want %d keys and none overflowed", got, maxKeys)
+		t.Errorf("got %+v, want %d keys and none overflowed", got, maxKeys)
 	}
 	checkInvariants(t, tab)
 }
 
-// TestCrowdedShard: hashes that a peer chose to fall into one shard fill that shard
-// to its bound, not more, and the others go on.
+// Hashes that a peer chose to fall into one shard fill it only to its bound, and other shards keep
+// working.
 func TestCrowdedShard(t *testing.T) {
 	tab := New(Config{MaxKeys: 100_000})
 	l := define(t, tab, "x", tokenBucket(10, hour, 10))
@@ -242,12 +242,12 @@ func TestCrowdedShard(t *testing.T) {
 		t.Errorf("%d entries in the shard, want its bound %d", got, tab.maxShard)
 	}
 	if got := tab.Take(l, l.Hash("key"), 0, 1); !got.OK || got.Remaining != 9 {
-		t.Errorf("another key: %+v", got)
+		t.Errorf("another key: got %+v, want OK and 9 remaining", got)
 	}
 	checkInvariants(t, tab)
 }
 
-// heap is the bytes of live objects.
+// liveHeapBytes collects garbage, and returns the size of the objects that remain.
 func liveHeapBytes() uint64 {
 	var m runtime.MemStats
 	runtime.GC()

@@ -7,13 +7,17 @@ import (
 	"github.com/stint-go/stint/bucket"
 )
 
-// scanned is a table that serves takes, and a peer that receives its deltas.
+// In these tests, a scan is a flood of one-off keys, which each make one request. A customer is a
+// key whose usage must survive the scan. The lighter of two keys is the one with less usage.
+
+// tablePair is a table that serves takes, and a peer that receives its deltas.
 type tablePair struct {
 	tables [2]*Table
 	now    int64
-	sent   int64
+	sent   int64 // events flushed so far
 }
 
+// newTablePair returns two tables of 500 keys that both have the given limits.
 func newTablePair(t *testing.T, defs map[string]Def) *tablePair {
 	s := &tablePair{}
 	for i := range s.tables {
@@ -42,16 +46,18 @@ func (s *tablePair) take(from, to int, n int64, limits ...string) {
 	}
 }
 
+// wantUsage checks that each key in [from, to) has used want events, in both tables.
 func (s *tablePair) wantUsage(t *testing.T, from, to int, want int64, limit string) {
 	t.Helper()
 	for i, tab := range s.tables {
 		if lost := countLost(tab, tab.Lookup(ID(limit)), from, to, s.now, want); lost > 0 {
-			t.Errorf("table %d lost the usage of %d of %d customers under %s", i, lost, to-from, limit)
+			t.Errorf("table %d lost the usage of %d of %d customers under %s, want none lost", i, lost, to-from, limit)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
+// countLost returns the number of keys in [from, to) whose usage differs from want.
 func countLost(tab *Table, l *Limit, from, to int, now, want int64) (lost int) {
 	for key := from; key < to; key++ {
 		if used, _ := tab.Used(l, keyHash(key), now); used != want {
@@ -139,7 +145,7 @@ func TestSnapshotOfLargerTableKeepsCustomers(t *testing.T) {
 			}
 		}
 		if lost, got := countLost(tab, quota, 0, customers, 0, 5), tab.Stats(); lost > 0 || got.Overflowed > 0 {
-			t.Errorf("one-off callers under %s: lost %d of %d customers: %+v", oneOffLimit, lost, customers, got)
+			t.Errorf("one-off callers under %s: lost %d of %d customers: %+v, want none lost or overflowed", oneOffLimit, lost, customers, got)
 		}
 		checkInvariants(t, tab)
 	}
@@ -156,17 +162,19 @@ func TestMaxWeight(t *testing.T) {
 			}
 		}
 		if raised := tab.Load(func() { take(logs, 0, loaded, 0) }); tab.Stats().Keys != loaded || raised != (loaded > 200) {
-			t.Errorf("loaded %d: %+v, raised %v", loaded, tab.Stats(), raised)
+			t.Errorf("loaded %d: %+v, raised %v, want all keys, and raised only above 200", loaded, tab.Stats(), raised)
 		}
 		take(buckets, 0, 400, 0)
 		take(logs, 1000, 2000, second)
 		if got := tab.Stats(); got.Keys != want || got.Overflowed != 0 {
-			t.Errorf("loaded %d: %+v, want %d keys", loaded, got, want)
+			t.Errorf("loaded %d: got %+v, want %d keys", loaded, got, want)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
+// The lightest candidate is evicted. In a tie, clean goes before unsent, and unsent before
+// exhausted. If the lightest must stay, none is evicted.
 func TestChooseCandidate(t *testing.T) {
 	const none, clean, unsent, exhausted = -1, 0, 1, 2
 	for _, c := range []struct {
@@ -204,6 +212,7 @@ func TestExhaustedPlanDoesNotStopEvictions(t *testing.T) {
 	}
 }
 
+// Victims are ordered by usage, then those without an override first, then the oldest first.
 func TestOrderOfVictims(t *testing.T) {
 	order := []victim{
 		idleVictim(0),
@@ -216,12 +225,12 @@ func TestOrderOfVictims(t *testing.T) {
 	}
 	for i, a := range order {
 		if a.oneOff() != (i < 3) {
-			t.Errorf("%+v: oneOff is %v", a, a.oneOff())
+			t.Errorf("%+v: oneOff is %v, want %v", a, a.oneOff(), i < 3)
 		}
 		for j, b := range order {
 			got := a
 			if got.consider(b); got != order[min(i, j)] {
-				t.Errorf("%+v or %+v: got %+v", a, b, got)
+				t.Errorf("%+v or %+v: got %+v, want %+v", a, b, got, order[min(i, j)])
 			}
 		}
 	}
@@ -240,7 +249,7 @@ func TestIdleEntryOfAnyLimitGoesFirst(t *testing.T) {
 		takeKeys(tab, other, 6, 7, 1)
 		tab.Take(l, 100, 10*second, 1)
 		if countKeys(l) != 7 || tab.Stats().Evicted != 0 || other.Displaced() != 0 {
-			t.Errorf("%s: %d keys, displaced at %d: %+v", kind, countKeys(l), other.Displaced(), tab.Stats())
+			t.Errorf("%s: %d keys, displaced at %d: %+v, want 7 keys and no eviction", kind, countKeys(l), other.Displaced(), tab.Stats())
 		}
 		checkInvariants(t, tab)
 	}
@@ -261,7 +270,7 @@ func TestEvictionFollowsARedefinition(t *testing.T) {
 		define(t, tab, "x", tokenBucket(1, hour, 10))
 		tab.Take(l, 100, c.now, 1)
 		if lost := countLost(tab, l, 0, 7, c.now, 10); lost > 0 || tab.Stats().Overflowed != 1 {
-			t.Errorf("%s: lost %d keys: %+v", name, lost, tab.Stats())
+			t.Errorf("%s: lost %d keys: %+v, want none lost and 1 overflowed", name, lost, tab.Stats())
 		}
 	}
 }
@@ -293,10 +302,10 @@ func TestEvictedKeyIsStillReplicated(t *testing.T) {
 			tab.Charge(l, 200, now, mark, 0)
 			sent, _, _ := flushDeltas(tab, false)
 			if !slices.Equal(sent, []delta{{l, 100, 1, 0}}) || tab.Stats().Evicted != 1 || l.Displaced() != now {
-				t.Errorf("%s at %d: sent %v, displaced at %d: %+v", kind, now, sent, l.Displaced(), tab.Stats())
+				t.Errorf("%s at %d: sent %v, displaced at %d: %+v, want 1 event of key 100, and 1 eviction now", kind, now, sent, l.Displaced(), tab.Stats())
 			}
 			if lost := countLost(tab, l, 0, 6, now, 5); lost > 0 {
-				t.Errorf("%s at %d: lost %d heavier keys", kind, now, lost)
+				t.Errorf("%s at %d: lost %d heavier keys, want none", kind, now, lost)
 			}
 			checkInvariants(t, tab)
 		}
@@ -330,7 +339,7 @@ func TestSearchForAVictimPassesExhaustedKeys(t *testing.T) {
 		takeKeys(tab, l, 10, 9+size, 10)
 		takeKeys(tab, l, 9, 10, 1)
 		if used, _ := tab.Used(l, keyHash(light), 0); used != 0 || tab.Stats().Overflowed != 0 {
-			t.Errorf("key %d has %d used: %+v", light, used, tab.Stats())
+			t.Errorf("key %d has %d used: %+v, want it evicted and none overflowed", light, used, tab.Stats())
 		}
 	}
 }
@@ -349,7 +358,7 @@ func TestSearchForAVictimIsBounded(t *testing.T) {
 		l, s := define(t, tab, "x", slowRate), tab.shard(0)
 		takeKeys(tab, l, 0, 1001, c.used)
 		if got := int(s.hand); got == 0 || got > c.most {
-			t.Errorf("%s: searched %d of %d groups", name, got, len(s.groups))
+			t.Errorf("%s: searched %d of %d groups, want 1 to %d", name, got, len(s.groups), c.most)
 		}
 	}
 }
@@ -362,6 +371,7 @@ func TestOverflowEntryIsNoVictim(t *testing.T) {
 	}
 }
 
+// A limit that exceeds its share loses even exhausted keys that have overrides.
 func TestExcessYieldsExhaustedPlans(t *testing.T) {
 	tab := New(Config{MaxKeys: 20})
 	l := define(t, tab, "x", fastRate)
@@ -382,21 +392,23 @@ func TestOwnKeyGoesIfNoLimitCanYield(t *testing.T) {
 	takeKeys(tab, quota, 0, 99, 100)
 	takeKeys(tab, l, 0, 2, 1)
 	if got := tab.Stats(); got.Evicted != 1 || got.Overflowed != 0 || countKeys(quota) != 99 {
-		t.Errorf("got %+v, and %d keys of the quota", got, countKeys(quota))
+		t.Errorf("got %+v, and %d keys of the quota, want 1 evicted, none overflowed and 99 keys", got, countKeys(quota))
 	}
 }
 
-// skewed is a table of four shards, in which a test chooses the shard of each key.
+// fourShards is a table of four shards, in which a test chooses the shard of each key.
 type fourShards struct {
 	*Table
 	l *Limit
 }
 
+// newFourShards returns an empty table whose limit l has a burst of 10.
 func newFourShards(t *testing.T) fourShards {
 	tab := New(Config{MaxKeys: 4 * keysPerShard})
 	return fourShards{tab, define(t, tab, "x", tokenBucket(1, second, 10))}
 }
 
+// inShard returns a hash for key that falls into the given one of four shards.
 func inShard(shard, key int) uint64 { return uint64(shard)<<62 | keyHash(key)>>2 }
 
 // fill takes n events at time 0 of the keys [from, to) of a shard.
@@ -406,6 +418,7 @@ func (s fourShards) fill(l *Limit, shard, from, to int, n int64) {
 	}
 }
 
+// sizes returns the number of entries in each shard.
 func (s fourShards) sizes() (sizes [4]int32) {
 	for i := range sizes {
 		sizes[i] = s.shards[i].used
@@ -413,7 +426,7 @@ func (s fourShards) sizes() (sizes [4]int32) {
 	return sizes
 }
 
-func TestRebalanceDrainsLargeShardsInTurn(t *testing.T) {
+func TestRebalanceShrinksLargeShardsInTurn(t *testing.T) {
 	s := newFourShards(t)
 	s.fill(s.l, 0, 0, 996, 1)
 	s.fill(s.l, 1, 0, 1800, 1)
@@ -424,12 +437,12 @@ func TestRebalanceDrainsLargeShardsInTurn(t *testing.T) {
 		t.Errorf("the shards have %v entries, want %v", got, want)
 	}
 	if len(s.shards[1].groups) >= groups {
-		t.Error("the drained shard has kept its memory")
+		t.Errorf("shard 1 has %d groups after losing entries, want fewer than %d", len(s.shards[1].groups), groups)
 	}
 	checkInvariants(t, s.Table)
 }
 
-// Shard 3 has one key and needs another entry. Shards 0 and 1 have all others.
+// Shard 3 ("here") has one key and needs another entry. Shards 0 and 1 ("there") have all others.
 func TestRebalanceEvictsTheLighterKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		own, others   int64 // events
@@ -451,7 +464,7 @@ func TestRebalanceEvictsTheLighterKey(t *testing.T) {
 		s.Peek(s.l, inShard(0, 0), c.nowThere, 0)
 		s.Take(s.l, inShard(3, 1), c.now, 1)
 		if gains := s.sizes()[0] < 2048; gains != c.gains || s.Stats().Evicted != c.evicted {
-			t.Errorf("%s: the shards have %v entries: %+v", name, s.sizes(), s.Stats())
+			t.Errorf("%s: the shards have %v entries and %+v, want gains = %v and %d evicted", name, s.sizes(), s.Stats(), c.gains, c.evicted)
 		}
 		checkInvariants(t, s.Table)
 	}
@@ -481,6 +494,6 @@ func TestRebalanceDropsTheVictimsCachedDenial(t *testing.T) {
 	}
 	s.fill(s.l, 3, 0, 1, 1)
 	if got := s.Take(s.l, inShard(0, 0), 0, 10); !got.OK {
-		t.Errorf("the evicted key is still denied: %+v", got)
+		t.Errorf("the evicted key: got %+v, want OK", got)
 	}
 }

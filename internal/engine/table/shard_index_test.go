@@ -8,7 +8,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// TestCellsAgainstMap runs the hash table of a shard beside a map.
+// A shard's hash index behaves like a map through inserts, removals and resizes, also when hashes
+// collide.
 func TestCellsAgainstMap(t *testing.T) {
 	type id struct {
 		hash  uint64
@@ -64,13 +65,13 @@ func TestCellsAgainstMap(t *testing.T) {
 		}
 		for i, g := range h.groups {
 			if g != (group{}) {
-				t.Fatalf("seed %d: emptied, group %d is %+v", seed, i, g)
+				t.Fatalf("seed %d: emptied, group %d is %+v, want zero", seed, i, g)
 			}
 		}
 	}
 }
 
-func TestMarksMoveWithTheirEntries(t *testing.T) {
+func TestResizeKeepsDirtyAndUrgentBits(t *testing.T) {
 	var h cells
 	h.resize(0)
 	rnd := testkit.Rand(t)

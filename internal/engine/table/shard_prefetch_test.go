@@ -20,7 +20,7 @@ func TestPrefetchFindsMostEntries(t *testing.T) {
 			s := tab.shard(keyHash(i))
 			home, pair := tab.hints[s.index].addresses(keyHash(i))
 			if home != uintptr(unsafe.Pointer(&s.groups[homeGroup(keyHash(i), len(s.groups))])) {
-				t.Fatalf("%s: key %d: wrong group address", state, i)
+				t.Fatalf("%s: key %d: got the address %#x, want that of its home group", state, i, home)
 			}
 			if at := uintptr(unsafe.Pointer(&s.entries[s.find(keyHash(i), l.index)])); at == pair || at == pair+64 {
 				hits++
@@ -57,7 +57,7 @@ func TestPrepareGrowsOnlyForKeysThatFit(t *testing.T) {
 				tab.Charge(l, hash, 0, Row{N: 1}, 0)
 			}
 			if tab.Bytes() != size {
-				t.Error("a shard grew after Prepare")
+				t.Errorf("the table has %d bytes, want the %d that it had after Prepare", tab.Bytes(), size)
 			}
 			hashes = hashes[n:]
 		}

@@ -16,6 +16,8 @@ func logOf(pairs ...int64) (log window.Log) {
 	return log
 }
 
+// A window's current and previous counts are compared separately, here with 5 and 5. If the sums
+// are equal, the current count decides HigherSum.
 func TestCompareCounts(t *testing.T) {
 	for theirs, want := range map[[2]int64]Difference{
 		{5, 5}: {},
@@ -33,7 +35,8 @@ func TestCompareCounts(t *testing.T) {
 	}
 }
 
-// The bucket refills one event a second, and has a burst of 10.
+// A bucket is higher or lower only beyond the tolerance, here one event. It refills one event a
+// second, and has a burst of 10.
 func TestCompareBuckets(t *testing.T) {
 	d := tokenBucket(1, second, 10)
 	for _, c := range []struct {
@@ -61,6 +64,7 @@ func TestCompareBuckets(t *testing.T) {
 	}
 }
 
+// Compare adds this node's unsent deltas and Other.More to the other node's state.
 func TestCompareAddsLocalDeltas(t *testing.T) {
 	for name, d := range allAlgorithms(10, hour) {
 		tab := New(Config{Record: true})
@@ -80,16 +84,19 @@ func TestCompareAddsLocalDeltas(t *testing.T) {
 	}
 }
 
+// A limit that has never had a rate reports only whether the other node has usage.
 func TestCompareWithoutUsageBase(t *testing.T) {
 	k := newOneKey(t, blocking)
 	for at, higher := range map[int64]bool{-second: false, second: true} {
 		other := Other{Saved: &Saved{Hash: 1, At: at}, As: &slowRate}
 		if got := k.tab.Compare(k.l, 0, other, Tolerance{}); got != (Difference{Higher: higher}) {
-			t.Errorf("full at %d: got %+v", at, got)
+			t.Errorf("full at %d: got %+v, want only Higher = %v", at, got, higher)
 		}
 	}
 }
 
+// Logs are compared by weight (see logWeight), and each event may be off by the tolerance. A tolerance
+// with an Age also allows for drift, compaction and a single outlier.
 func TestCompareLogs(t *testing.T) {
 	v := newVersion(slidingLog(2000, hour), 0, false)
 	strict, lenient := Tolerance{Delay: second / 10}, Tolerance{Delay: second / 10, Age: 1}
@@ -115,11 +122,13 @@ func TestCompareLogs(t *testing.T) {
 		"later but fewer, strict":  {logOf(1000, 1), false, strict, false, true},
 	} {
 		if got := compareLogs(v, c.theirs, ours, 100*second, c.compacted, c.tol); got.Higher != c.higher || got.Lower != c.lower {
-			t.Errorf("%s: got %+v", name, got)
+			t.Errorf("%s: got %+v, want Higher %v and Lower %v", name, got, c.higher, c.lower)
 		}
 	}
 }
 
+// newestShift pairs the events of two logs from the newest on, and returns the first difference in
+// time beyond the tolerance of 2 ms. Events up to 10 ms have expired.
 func TestNewestShift(t *testing.T) {
 	for name, c := range map[string]struct {
 		a, b window.Log
@@ -140,7 +149,8 @@ func TestNewestShift(t *testing.T) {
 	}
 }
 
-// The values are part of the protocol. Each key has 2 flushed events and an unsent one.
+// Measure summarizes a key's flushed usage in one value, which is part of the protocol. Each key
+// has 2 flushed events, and the measured key also has an unsent one.
 func TestMeasure(t *testing.T) {
 	const windowHash = 0x3c6ef372 // the top of 2 × 0x9e3779b97f4a7c15
 	for name, want := range map[string]uint32{"bucket": 10, "log": 108, "fixed": windowHash, "sliding": windowHash} {
@@ -214,6 +224,7 @@ func TestCompareIgnoresExpiredUsage(t *testing.T) {
 	}
 }
 
+// Compare finds no difference if the limit is undefined here, or blocked on both nodes.
 func TestCompareWithoutARateOnOneSide(t *testing.T) {
 	for name, c := range map[string]struct{ ours, theirs Def }{
 		"undefined here":  {Def{}, slowRate},
@@ -244,11 +255,12 @@ func TestCompareAllowsForCompaction(t *testing.T) {
 		k.tab.Restore(k.l, k.now, &Saved{Hash: 1, Log: c.ours})
 		got := k.tab.Compare(k.l, k.now, Other{Saved: &Saved{Hash: 1, Log: c.theirs}, As: &d}, Tolerance{Age: 1})
 		if got.Higher != c.higher || got.Lower {
-			t.Errorf("%s: got %+v", name, got)
+			t.Errorf("%s: got %+v, want Higher %v and not Lower", name, got, c.higher)
 		}
 	}
 }
 
+// PeakRate is the highest rate of any definition, including earlier ones and overrides.
 func TestPeakRate(t *testing.T) {
 	k := newOneKey(t, fixed(5, second))
 	k.setBase(fastRate)

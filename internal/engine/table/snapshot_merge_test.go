@@ -7,7 +7,7 @@ import (
 	"github.com/stint-go/stint/bucket"
 )
 
-// cutOf is what a table gives of its one key.
+// snapshotOf returns the saved state of all of donor's keys, and discards its unsent deltas.
 func snapshotOf(t *testing.T, donor *Table, now int64) (all []Saved) {
 	t.Helper()
 	donor.Cut(now, 0, math.MaxUint64, discardDelta, func(_ *Limit, s *Saved) { all = append(all, *s) })
@@ -17,13 +17,13 @@ func snapshotOf(t *testing.T, donor *Table, now int64) (all []Saved) {
 // A snapshot includes a bucket that has just become full, because earlier usage on other nodes adds
 // to its own. Without it, a joining node would have more remaining than the same takes leave in
 // order of time.
-func TestCutGivesWhatHasJustCameToRest(t *testing.T) {
+func TestSnapshotIncludesARecentlyRefilledBucket(t *testing.T) {
 	const start = 1000 * second
 	donor, tab := New(Config{Record: true}), New(Config{Record: true})
 	d := tokenBucket(10, second, 10)
 	l, m := define(t, donor, "a", d), define(t, tab, "a", d)
 	donor.Take(l, 7, start, 5) // full again at 500 ms
-	tab.Take(m, 7, start, 5)   // in truth 10 are used
+	tab.Take(m, 7, start, 5)   // together, 10 are used
 	now := int64(start + 600_000_000)
 	saved := snapshotOf(t, donor, now)
 	if len(saved) != 1 {
@@ -31,16 +31,16 @@ func TestCutGivesWhatHasJustCameToRest(t *testing.T) {
 	}
 	tab.Merge(m, now, Other{Saved: &saved[0], As: l.Def(), Exact: true})
 	if got := tab.Peek(m, 7, now, 0).Remaining; got != 6 {
-		t.Errorf("got %d left, want 6 of 10: 10 were taken, 6 are back", got)
+		t.Errorf("got %d left, want 6 of 10: 10 were taken, 6 have refilled", got)
 	}
 	if again := snapshotOf(t, donor, start+bucket.FreshFor+600_000_000); len(again) != 0 {
-		t.Errorf("got %v, want nothing of a key at rest for longer than news is fresh", again)
+		t.Errorf("got %v, want no key that has been idle for longer than bucket.FreshFor", again)
 	}
 }
 
 // The unit of a fraction of a nanosecond depends on the limit's rate. The fraction of a full bucket
 // under another limit is dropped, because it could make the remaining events overflow.
-func TestMergeOfARestingBucketUnderAnotherRate(t *testing.T) {
+func TestMergeOfAFullBucketUnderAnotherRate(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{})
 	m := define(t, tab, "a", tokenBucket(1_000_000, second, 3_000_000))
@@ -52,15 +52,15 @@ func TestMergeOfARestingBucketUnderAnotherRate(t *testing.T) {
 	checkInvariants(t, tab)
 }
 
-// Where all that a table has of a key is its own, the donor's count with that on top is
-// the count, though it is less: some of it was given back elsewhere.
+// An exact merge replaces the local usage with the donor's plus the unsent delta, even if that is
+// lower, as after a refund on another node. Any other merge keeps the higher usage.
 func TestMergeExactly(t *testing.T) {
 	const now = 1005 * second
 	for name, d := range allAlgorithms(50, 1000*second) {
 		for _, exact := range []bool{false, true} {
 			donor, tab := New(Config{Record: true}), New(Config{Record: true})
 			l, m := define(t, donor, name, d), define(t, tab, name, d)
-			donor.Take(l, 7, now, 3) // what is left of the 9, given back to 3
+			donor.Take(l, 7, now, 3) // the 9 below, after a refund of 6
 			tab.Take(m, 7, now, 9)
 			tab.Drain(false, discardDelta)
 			tab.Take(m, 7, now, 2)
@@ -78,7 +78,7 @@ func TestMergeExactly(t *testing.T) {
 	}
 }
 
-// What is unsent stays in its window where the donor is one ahead, and where this table is.
+// An unsent delta stays in its window, even if the donor or this table is one window ahead.
 func TestMergeKeepsUnsentInItsWindow(t *testing.T) {
 	const per, now = 10 * second, 1000 * second
 	d := allAlgorithms(50, per)["fixed"]
@@ -95,7 +95,7 @@ func TestMergeKeepsUnsentInItsWindow(t *testing.T) {
 		var got []Row
 		tab.Drain(false, func(_ *Limit, _ uint64, r Row) { got = append(got, r) })
 		if len(got) != 1 || got[0] != (Row{3, now, per}) {
-			t.Errorf("donor %d windows ahead: got %v unsent, want 3 in the window of now", ahead/per, got)
+			t.Errorf("donor %d windows ahead: got %v unsent, want 3 in the current window", ahead/per, got)
 		}
 		checkInvariants(t, tab)
 	}
@@ -123,8 +123,8 @@ func TestMergeGivesBackLast(t *testing.T) {
 	}
 }
 
-// What comes on top is charged in order of time, however it is listed: what has come back by the
-// time of the next take is not used any more.
+// The deltas in Other.More are applied in order of time, however they are listed, so the bucket
+// refills between them.
 func TestMergeInOrderOfTime(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{})
@@ -168,14 +168,15 @@ func TestMergeOfAnUnknownLimit(t *testing.T) {
 			tab.Merge(m, now, o)
 			define(t, tab, "a", d)
 			if got := tab.Peek(m, 7, now, 0).Remaining; got != c.want {
-				t.Errorf("%s, %+v: got %d left", name, c, got)
+				t.Errorf("%s, %+v: got %d left, want %d", name, c, got, c.want)
 			}
 			checkInvariants(t, tab)
 		}
 	}
 }
 
-// A peer may send any Rem. One too great for the limit left billions of events of ten.
+// A peer may send any Rem (a fraction of a nanosecond). One that is too large for the rate must not
+// make the remaining events overflow.
 func TestMergeOfAnImpossibleRem(t *testing.T) {
 	const now = 1000 * second
 	d := tokenBucket(10, second, 10)
@@ -189,6 +190,7 @@ func TestMergeOfAnImpossibleRem(t *testing.T) {
 	}
 }
 
+// A merge applies takes by time, and then refunds by size and time.
 func TestMergeOrder(t *testing.T) {
 	sorted := []Row{{N: 9, Start: 1}, {N: 1, Start: 2}, {N: 5, Start: 3}, {N: -1, Start: 1}, {N: -1, Start: 2}, {N: -2}}
 	for i, a := range sorted {

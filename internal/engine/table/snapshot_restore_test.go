@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// dumped is what a dump gives, copied.
+// dumpByKey returns a copy of the saved state of every key that is not idle.
 func dumpByKey(tab *Table, now int64) map[limitKey]Saved {
 	all := map[limitKey]Saved{}
 	tab.Dump(now, func(l *Limit, s *Saved) {
@@ -21,7 +21,8 @@ func dumpByKey(tab *Table, now int64) map[limitKey]Saved {
 	return all
 }
 
-// TestDumpAndRestore: every kind, through another table, to the same answers.
+// Under every algorithm, a table that is restored from a snapshot gives the same results as the
+// original, and replicates none of the restored usage.
 func TestDumpAndRestore(t *testing.T) {
 	const now = 1005 * second
 	tab, other := New(Config{Record: true, MaxKeys: 5000}), New(Config{Record: true, MaxKeys: 5000})
@@ -30,7 +31,7 @@ func TestDumpAndRestore(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		l := define(t, tab, name, d)
 		limits[l] = define(t, other, name, d)
-		tab.Take(l, keyHash(2000), 5*second, 3) // long over
+		tab.Take(l, keyHash(2000), 5*second, 3) // expired by now
 	}
 	for at := range int64(3) {
 		for l := range limits {
@@ -46,11 +47,11 @@ func TestDumpAndRestore(t *testing.T) {
 
 	all := dumpByKey(tab, now)
 	if _, there := all[limitKey{tab.Lookup(ID("fixed")), keyHash(2000)}]; there {
-		t.Error("a key at rest was dumped")
+		t.Error("the snapshot has an idle key, want it left out")
 	}
 	for id, k := range all {
 		if limits[id.l] == nil {
-			t.Fatalf("dumped a key of %v", id.l.Def().Kind)
+			t.Fatalf("dumped a key of %v, want only limits with a rate", id.l.Def().Kind)
 		}
 		other.Restore(limits[id.l], now, &k)
 		other.Restore(limits[id.l], now, &k) // once more changes nothing
@@ -58,15 +59,15 @@ func TestDumpAndRestore(t *testing.T) {
 	for l, m := range limits {
 		for i := range 2001 {
 			if got, want := other.Peek(m, keyHash(i), now, 5), tab.Peek(l, keyHash(i), now, 5); got != want {
-				t.Fatalf("%v, key %d: %+v, want %+v", l.Def().Kind, i, got, want)
+				t.Fatalf("%v, key %d: got %+v, want %+v", l.Def().Kind, i, got, want)
 			}
 		}
 	}
 	if again := dumpByKey(other, now); len(again) != len(all) || len(all) < 2000 {
-		t.Errorf("dumped %d keys, then %d", len(all), len(again))
+		t.Errorf("dumped %d keys, then %d, want the same number, and at least 2000", len(all), len(again))
 	}
 	if got := flushByKey(other); len(got) > 0 {
-		t.Errorf("restored keys are told: %d of them", len(got))
+		t.Errorf("flushed %d restored keys, want none", len(got))
 	}
 	checkInvariants(t, other)
 }
@@ -84,7 +85,8 @@ func TestDumpConverts(t *testing.T) {
 	checkInvariants(t, tab)
 }
 
-// TestRestoreMergesByMaximum: what is there and what is saved are two views of the same.
+// The saved and the local state describe the same events, so Restore keeps the higher usage, not
+// the sum.
 func TestRestoreMergesByMaximum(t *testing.T) {
 	const now = 105 * second
 	for _, c := range []struct {
@@ -100,7 +102,7 @@ func TestRestoreMergesByMaximum(t *testing.T) {
 		{"fixed", Saved{At: 90 * second, Counts: [3]int64{7}}, 6},
 		{"fixed", Saved{At: 110 * second, Counts: [3]int64{1, 7}}, 3},
 		{"fixed", Saved{At: 110 * second, Counts: [3]int64{1, 2}}, 6},
-		{"fixed", Saved{At: 107 * second, Counts: [3]int64{7}}, 3}, // some other cut
+		{"fixed", Saved{At: 107 * second, Counts: [3]int64{7}}, 3}, // other window boundaries
 		{"sliding", Saved{At: 90 * second, Counts: [3]int64{6}}, 3},
 		{"sliding", Saved{At: 100 * second, Counts: [3]int64{5, 6}}, 2},
 		{"sliding", Saved{At: 110 * second, Counts: [3]int64{0, 5, 6}}, 2},
@@ -118,7 +120,7 @@ func TestRestoreMergesByMaximum(t *testing.T) {
 			t.Errorf("%s with %+v: %d remain, want %d", c.kind, c.saved, got, c.left)
 		}
 		if got := flushByKey(tab)[limitKey{l, 7}]; len(got) != 1 {
-			t.Errorf("%s: told %v, want the 4 alone", c.kind, got)
+			t.Errorf("%s: flushed %v, want only the local take of 4", c.kind, got)
 		}
 		checkInvariants(t, tab)
 	}
@@ -126,7 +128,7 @@ func TestRestoreMergesByMaximum(t *testing.T) {
 
 // Older events are added to a restored bucket that was not full when they happened, even if it is
 // full now.
-func TestRestoreWhatHasJustComeBack(t *testing.T) {
+func TestRestoreOfARecentlyRefilledBucket(t *testing.T) {
 	const now = 1005 * second
 	tab := New(Config{})
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
@@ -138,7 +140,7 @@ func TestRestoreWhatHasJustComeBack(t *testing.T) {
 }
 
 // A refund that arrived before its take survives a restore, so that it still cancels the take.
-func TestRestoreLessThanNothing(t *testing.T) {
+func TestRestoreKeepsANegativeCount(t *testing.T) {
 	const now = 1005 * second
 	saved := Saved{Hash: 7, At: 1000 * second, Counts: [3]int64{-4, 3}}
 	for name, d := range map[string]Def{"fixed": fixed(50, 1000*second), "sliding": sliding(50, 1000*second)} {
@@ -157,7 +159,8 @@ func TestRestoreLessThanNothing(t *testing.T) {
 	}
 }
 
-// TestRestoreBehind: here a peer has put the key a window ahead already.
+// Restored counts go to their own windows, even if a peer's delta has moved the key one window
+// ahead.
 func TestRestoreBehind(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "x", sliding(10, 10*second))
@@ -172,7 +175,7 @@ func TestRestoreBehind(t *testing.T) {
 	}
 }
 
-// TestRestoreAnything: a state that makes no sense harms nobody.
+// Takes give consistent results after any state is restored, however invalid.
 func TestRestoreAnything(t *testing.T) {
 	rnd := testkit.Rand(t)
 	number := func() int64 {
@@ -199,14 +202,14 @@ func TestRestoreAnything(t *testing.T) {
 		l, now := limits[rnd.IntN(len(limits))], rnd.Int64N(1000*second)
 		tab.Restore(l, now, &k)
 		if got := tab.Take(l, k.Hash, now, 1); got.Remaining < 0 || got.Remaining > 7 || got.OK == (got.RetryAfter > 0) {
-			t.Fatalf("%+v: %+v", k, got)
+			t.Fatalf("after restoring %+v: got %+v, want 0 to 7 remaining, and a wait only if denied", k, got)
 		}
 		tab.Drain(false, discardDelta)
 	}
 	checkInvariants(t, tab)
 }
 
-// TestRestoreIntoAFullTable: a key without room limits those that are decided with it.
+// The usage of a restored key that does not fit goes to the overflow entry.
 func TestRestoreIntoAFullTable(t *testing.T) {
 	tab, l := fullTable(t, 14, false, 10, tokenBucket(1, second, 10))
 	tab.Restore(l, 0, &Saved{Hash: 100, At: 8 * second})
@@ -216,8 +219,8 @@ func TestRestoreIntoAFullTable(t *testing.T) {
 	checkInvariants(t, tab)
 }
 
-// TestDumpWhileMoving: a dump sees every key that was there all the time, though its
-// shard grows or shrinks meanwhile and all its entries move.
+// A dump sees every key that was there all the time, though its shard grows or shrinks meanwhile
+// and all its entries move.
 func TestDumpWhileMoving(t *testing.T) {
 	for name, c := range map[string]struct {
 		keys int

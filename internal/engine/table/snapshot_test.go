@@ -9,8 +9,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// A cut and what was drained before it tell all that was taken, once; merged elsewhere
-// with what is drained after it, every key has the count of here.
+// A snapshot ([Table.Cut]) flushes a key's deltas before it emits the key. A table that merges the
+// snapshot and applies the later deltas therefore counts every take exactly once.
 func TestCutAndMerge(t *testing.T) {
 	const now = 1005 * second
 	for _, keys := range []int{1000, 200_000} { // one shard, and many
@@ -29,31 +29,31 @@ func TestCutAndMerge(t *testing.T) {
 		for _, h := range hashes {
 			tab.Charge(unknown, h, now, Row{5, now, 0}, 0)
 		}
-		taken, told := map[limitKey]int64{}, map[limitKey]int64{}
+		taken, flushed := map[limitKey]int64{}, map[limitKey]int64{}
 		take := func(tab *Table, l *Limit, h uint64) {
 			if n := rnd.Int64N(4); l.Def().Kind != Unknown && tab.Take(l, h, now, n).OK {
 				taken[limitKey{l, h}] += n
 			}
 		}
-		tell := func(l *Limit, h uint64, r Row) { told[limitKey{l, h}] += r.N }
+		countFlushed := func(l *Limit, h uint64, r Row) { flushed[limitKey{l, h}] += r.N }
 		for l := range limits {
 			for _, h := range hashes {
 				take(tab, l, h)
 			}
 		}
-		tab.Drain(true, tell)
+		tab.Drain(true, countFlushed)
 		const chunks = 16
 		for c := range uint64(chunks) {
-			for l := range limits { // of keys that were cut, and of others
+			for l := range limits { // of keys in earlier and later chunks
 				take(tab, l, hashes[rnd.IntN(len(hashes))])
 			}
 			first := c << 60
-			tab.Cut(now, first, first|math.MaxUint64>>4, tell, func(l *Limit, s *Saved) {
+			tab.Cut(now, first, first|math.MaxUint64>>4, countFlushed, func(l *Limit, s *Saved) {
 				if s.Hash>>60 != c {
-					t.Fatalf("key %x in the cut of %x", s.Hash, c)
+					t.Fatalf("got key %x, want only keys of chunk %x", s.Hash, c)
 				}
-				if id := (limitKey{l, s.Hash}); told[id] != taken[id] {
-					t.Fatalf("cut with %d told of %d", told[id], taken[id])
+				if id := (limitKey{l, s.Hash}); flushed[id] != taken[id] {
+					t.Fatalf("a key was emitted with %d events flushed, want all %d", flushed[id], taken[id])
 				}
 				k := *s
 				k.Log = slices.Clone(s.Log)
@@ -62,16 +62,16 @@ func TestCutAndMerge(t *testing.T) {
 			checkInvariants(t, tab)
 		}
 		tab.Drain(false, func(l *Limit, h uint64, r Row) {
-			tell(l, h, r)
+			countFlushed(l, h, r)
 			other.Charge(limits[l], h, now, r, bucket.Never)
 		})
 		for l, m := range limits {
 			for _, h := range hashes {
-				if id := (limitKey{l, h}); told[id] != taken[id] {
-					t.Errorf("%v: told %d of %d", l.Def().Kind, told[id], taken[id])
+				if id := (limitKey{l, h}); flushed[id] != taken[id] {
+					t.Errorf("%v: flushed %d events, want %d", l.Def().Kind, flushed[id], taken[id])
 				}
 				if got, want := other.Peek(m, h, now, 5), tab.Peek(l, h, now, 5); got != want {
-					t.Fatalf("%v: %+v, want %+v", l.Def().Kind, got, want)
+					t.Fatalf("%v: got %+v, want %+v", l.Def().Kind, got, want)
 				}
 			}
 		}
@@ -84,14 +84,14 @@ func TestCutAndMerge(t *testing.T) {
 	}
 }
 
-// What is saved comes on top of what was spent here and is not in it: told since, and
-// unsent.
-func TestMergeAddsWhatIsNotInIt(t *testing.T) {
+// Merge adds the local usage that a snapshot lacks: the flushed deltas in Other.More, and the
+// unsent ones. A second merge changes nothing.
+func TestMergeAddsDeltasThatTheDonorLacks(t *testing.T) {
 	const now = 1005 * second
 	for name, d := range allAlgorithms(50, 1000*second) {
 		donor, tab := New(Config{Record: true}), New(Config{Record: true})
 		l, m := define(t, donor, name, d), define(t, tab, name, d)
-		donor.Take(l, 7, now, 10) // 4 of it ours, told before
+		donor.Take(l, 7, now, 10) // includes 4 that it received from tab
 		tab.Take(m, 7, now, 4+3)
 		var more []Row
 		tab.Drain(false, func(_ *Limit, _ uint64, r Row) { r.N -= 4; more = append(more, r) })
@@ -113,7 +113,7 @@ func TestMergeAddsWhatIsNotInIt(t *testing.T) {
 	}
 }
 
-// A donor may have other definitions: what is used stays used.
+// Merge preserves the usage of a donor that has another algorithm or rate.
 func TestMergeAcrossDefinitions(t *testing.T) {
 	const now = 1005 * second
 	for from, d := range allAlgorithms(50, 1000*second) {
@@ -142,19 +142,19 @@ func TestCutFlushesSpilledDeltas(t *testing.T) {
 	tab.Drain(false, discardDelta)
 	tab.Refund(l, 7, now+1, 3, mark)
 	tab.Sweep(now+2, 1<<16, nil)
-	told := int64(0)
-	tab.Cut(now+3, 0, math.MaxUint64, func(_ *Limit, _ uint64, r Row) { told += r.N }, func(*Limit, *Saved) { t.Error("there is an entry") })
-	tab.Drain(false, func(_ *Limit, _ uint64, r Row) { t.Errorf("%+v was told later", r) })
-	if told != -3 {
-		t.Errorf("got %d told, want -3", told)
+	flushed := int64(0)
+	tab.Cut(now+3, 0, math.MaxUint64, func(_ *Limit, _ uint64, r Row) { flushed += r.N }, func(*Limit, *Saved) { t.Error("the snapshot has a key, want none") })
+	tab.Drain(false, func(_ *Limit, _ uint64, r Row) { t.Errorf("flushed %+v after the snapshot, want nothing", r) })
+	if flushed != -3 {
+		t.Errorf("the snapshot flushed %d events, want -3", flushed)
 	}
 	checkInvariants(t, tab)
 }
 
 // Keys finds every key of a range once, including idle ones.
 func TestKeys(t *testing.T) {
-	for _, most := range []int{1000, 200_000} { // one shard, and many
-		tab := New(Config{Record: true, MaxKeys: most})
+	for _, maxKeys := range []int{1000, 200_000} { // one shard, and many
+		tab := New(Config{Record: true, MaxKeys: maxKeys})
 		a, b := define(t, tab, "a", tokenBucket(50, second, 50)), define(t, tab, "b", fixed(50, second))
 		rnd := testkit.Rand(t)
 		const first, last = 1 << 62, 1<<63 + 5
@@ -171,18 +171,18 @@ func TestKeys(t *testing.T) {
 		want[limitKey{a, last}] = 1
 		tab.Keys(first, last, func(l *Limit, h uint64) { want[limitKey{l, h}]-- })
 		if len(want) < 100 {
-			t.Fatalf("got %d keys, want many", len(want))
+			t.Fatalf("got %d keys, want at least 100", len(want))
 		}
 		for id, n := range want {
 			if n != 0 {
-				t.Errorf("key %x of %v was found %d times", id.hash, id.l.Def().Kind, 1-n)
+				t.Errorf("key %x of %v was found %d times, want once if it is in the range", id.hash, id.l.Def().Kind, 1-n)
 			}
 		}
 	}
 }
 
-// A key that another node has nothing of becomes what was spent here and that has not
-// heard of, if all else here is known to be in what it has.
+// If the other node has no usage of a key, an exact merge leaves only Other.More and the unsent
+// delta. Any other merge keeps the local usage.
 func TestMergeOfNothing(t *testing.T) {
 	const now = 1005 * second
 	for name, d := range allAlgorithms(50, 1000*second) {
@@ -203,7 +203,7 @@ func TestMergeOfNothing(t *testing.T) {
 		for range 2 {
 			tab.Merge(l, now, o)
 			if got := tab.Peek(l, 7, now, 0).Remaining; got != 45 {
-				t.Errorf("%s: got %d left, want 45: 3 told and 2 unsent", name, got)
+				t.Errorf("%s: got %d left, want 45: 3 flushed and 2 unsent", name, got)
 			}
 		}
 		tab.Merge(l, now, Other{Saved: o.Saved, As: o.As, Exact: true})
@@ -212,7 +212,7 @@ func TestMergeOfNothing(t *testing.T) {
 		}
 		tab.Merge(l, now, Other{Saved: tab.Nothing(l, 8, now).Saved, As: l.Def(), Exact: true})
 		if got := tab.Stats().Keys; got != 1 {
-			t.Errorf("%s: got %d keys, want no entry of one that has nothing", name, got)
+			t.Errorf("%s: got %d keys, want 1: a key without usage needs no entry", name, got)
 		}
 		checkInvariants(t, tab)
 	}
@@ -228,9 +228,8 @@ func TestMergeOfNothing(t *testing.T) {
 	}
 }
 
-// Of two counts the one that is more stands, each with what the other alone has and is known
-// to be its.
-func TestMergeAddsWhatIsLackedHere(t *testing.T) {
+// Merge adds Other.Lack to the local usage, and then keeps the higher of the two nodes' usage.
+func TestMergeAddsDeltasThatThisNodeLacks(t *testing.T) {
 	const now = 1005 * second
 	for name, d := range allAlgorithms(50, 1000*second) {
 		for _, here := range []int64{20, 5} {

@@ -10,9 +10,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// TestTakeAllRefused: of two limits on one request, the second denies; the
-// first is untouched, and nothing of it goes to peers.
-func TestTakeAllRefused(t *testing.T) {
+// If the second of two limits denies a request, the first consumes and replicates nothing.
+func TestDeniedTakeAllConsumesNothing(t *testing.T) {
 	tab := New(Config{Record: true})
 	a, b := define(t, tab, "a", tokenBucket(1, second, 5)), define(t, tab, "b", tokenBucket(1, second, 2))
 	tab.Take(b, 8, 0, 2)
@@ -20,7 +19,7 @@ func TestTakeAllRefused(t *testing.T) {
 	into := make([]Result, 2)
 	for range 3 {
 		if tab.TakeAll([]Ask{{a, 7, 1}, {b, 8, 1}}, 0, into) {
-			t.Error("admitted")
+			t.Error("TakeAll was allowed, want a denial")
 		}
 		want := []Result{{true, 5, 0, 0}, {false, 0, second, 2 * second}}
 		if !slices.Equal(into, want) {
@@ -31,7 +30,7 @@ func TestTakeAllRefused(t *testing.T) {
 		t.Errorf("%d keys, want 1", got)
 	}
 	if all, _, _ := flushDeltas(tab, false); len(all) > 0 {
-		t.Errorf("news %v, want none", all)
+		t.Errorf("flushed %v, want none", all)
 	}
 	if allowed, denied := a.Counts(); allowed != 0 || denied != 0 {
 		t.Errorf("a: %d allowed, %d denied, want none", allowed, denied)
@@ -42,32 +41,34 @@ func TestTakeAllRefused(t *testing.T) {
 	checkInvariants(t, tab)
 }
 
+// TakeAll allows all of its takes or none. Takes of one key add up, and results are in the order of
+// the takes.
 func TestTakeAll(t *testing.T) {
 	const never, most = bucket.Never, math.MaxInt64
-	type ask struct {
-		limit int // of a, b, unlimited, blocked, unknown
+	type take struct {
+		limit int // index into: a, b, unlimited, blocked, undefined
 		hash  uint64
 		n     int64
 	}
 	for name, c := range map[string]struct {
-		asks []ask
+		asks []take
 		ok   bool
 		want []Result
-		left []int64 // then, of keys 7 to 9 under a, and 7 under b
+		left []int64 // remaining afterwards, of keys 7 to 9 under a, and 7 under b
 	}{
-		"none":     {nil, true, nil, []int64{10, 10, 10, 5}},
-		"one":      {[]ask{{0, 7, 3}}, true, []Result{{true, 7, 0, 3 * second}}, []int64{7, 10, 10, 5}},
-		"order":    {[]ask{{0, 9, 1}, {1, 7, 2}, {0, 7, 3}}, true, []Result{{true, 9, 0, second}, {true, 3, 0, 2 * second}, {true, 7, 0, 3 * second}}, []int64{7, 10, 9, 3}},
-		"add up":   {[]ask{{0, 7, 3}, {1, 7, 1}, {0, 7, 4}}, true, []Result{{true, 7, 0, 3 * second}, {true, 4, 0, second}, {true, 3, 0, 7 * second}}, []int64{3, 10, 10, 4}},
-		"too many": {[]ask{{0, 7, 6}, {0, 7, 4}, {0, 7, 1}}, false, []Result{{true, 10, 0, 0}, {true, 10, 0, 0}, {false, 10, never, 0}}, []int64{10, 10, 10, 5}},
-		"peeks":    {[]ask{{0, 7, 0}, {0, 8, 2}, {0, 8, 0}}, true, []Result{{true, 10, 0, 0}, {true, 8, 0, 2 * second}, {true, 8, 0, 2 * second}}, []int64{10, 8, 10, 5}},
-		"flat":     {[]ask{{2, 7, most}, {0, 7, 1}}, true, []Result{{true, most, 0, 0}, {true, 9, 0, second}}, []int64{9, 10, 10, 5}},
-		"blocked":  {[]ask{{0, 7, 1}, {3, 7, 1}, {2, 7, 1}}, false, []Result{{true, 10, 0, 0}, {false, 0, never, 0}, {true, most, 0, 0}}, []int64{10, 10, 10, 5}},
-		"unknown":  {[]ask{{4, 7, 1}, {0, 7, 1}}, false, []Result{{false, 0, never, 0}, {true, 10, 0, 0}}, []int64{10, 10, 10, 5}},
-		"overflow": {[]ask{{0, 7, most}, {0, 7, most}}, false, []Result{{false, 10, never, 0}, {false, 10, never, 0}}, []int64{10, 10, 10, 5}},
-		"negative": {[]ask{{0, 7, -1}, {0, 8, 1}}, true, []Result{{true, 10, 0, 0}, {true, 9, 0, second}}, []int64{10, 9, 10, 5}},
+		"none":      {nil, true, nil, []int64{10, 10, 10, 5}},
+		"one":       {[]take{{0, 7, 3}}, true, []Result{{true, 7, 0, 3 * second}}, []int64{7, 10, 10, 5}},
+		"order":     {[]take{{0, 9, 1}, {1, 7, 2}, {0, 7, 3}}, true, []Result{{true, 9, 0, second}, {true, 3, 0, 2 * second}, {true, 7, 0, 3 * second}}, []int64{7, 10, 9, 3}},
+		"add up":    {[]take{{0, 7, 3}, {1, 7, 1}, {0, 7, 4}}, true, []Result{{true, 7, 0, 3 * second}, {true, 4, 0, second}, {true, 3, 0, 7 * second}}, []int64{3, 10, 10, 4}},
+		"too many":  {[]take{{0, 7, 6}, {0, 7, 4}, {0, 7, 1}}, false, []Result{{true, 10, 0, 0}, {true, 10, 0, 0}, {false, 10, never, 0}}, []int64{10, 10, 10, 5}},
+		"peeks":     {[]take{{0, 7, 0}, {0, 8, 2}, {0, 8, 0}}, true, []Result{{true, 10, 0, 0}, {true, 8, 0, 2 * second}, {true, 8, 0, 2 * second}}, []int64{10, 8, 10, 5}},
+		"unlimited": {[]take{{2, 7, most}, {0, 7, 1}}, true, []Result{{true, most, 0, 0}, {true, 9, 0, second}}, []int64{9, 10, 10, 5}},
+		"blocked":   {[]take{{0, 7, 1}, {3, 7, 1}, {2, 7, 1}}, false, []Result{{true, 10, 0, 0}, {false, 0, never, 0}, {true, most, 0, 0}}, []int64{10, 10, 10, 5}},
+		"unknown":   {[]take{{4, 7, 1}, {0, 7, 1}}, false, []Result{{false, 0, never, 0}, {true, 10, 0, 0}}, []int64{10, 10, 10, 5}},
+		"overflow":  {[]take{{0, 7, most}, {0, 7, most}}, false, []Result{{false, 10, never, 0}, {false, 10, never, 0}}, []int64{10, 10, 10, 5}},
+		"negative":  {[]take{{0, 7, -1}, {0, 8, 1}}, true, []Result{{true, 10, 0, 0}, {true, 9, 0, second}}, []int64{10, 9, 10, 5}},
 		"more than eight": {
-			slices.Repeat([]ask{{0, 7, 1}}, 10), true,
+			slices.Repeat([]take{{0, 7, 1}}, 10), true,
 			[]Result{{true, 9, 0, second}, {true, 8, 0, 2 * second}, {true, 7, 0, 3 * second}, {true, 6, 0, 4 * second}, {true, 5, 0, 5 * second},
 				{true, 4, 0, 6 * second}, {true, 3, 0, 7 * second}, {true, 2, 0, 8 * second}, {true, 1, 0, 9 * second}, {true, 0, 0, 10 * second}},
 			[]int64{0, 10, 10, 5},
@@ -95,16 +96,16 @@ func TestTakeAll(t *testing.T) {
 				t.Errorf("then remain %v, want %v", left, c.left)
 			}
 			if all, _, _ := flushDeltas(tab, false); !c.ok && len(all) > 0 {
-				t.Errorf("refused, and news %v", all)
+				t.Errorf("flushed %v after a denial, want nothing", all)
 			}
 			checkInvariants(t, tab)
 		})
 	}
 }
 
-// TestTakeAllIsTakes compares with one take after the other, on tables so full that
-// keys are evicted and sent to the overflow entry.
-func TestTakeAllIsTakes(t *testing.T) {
+// The results of random TakeAll calls agree with the remaining budgets and the flushed deltas. Half
+// of the tables are so small that keys are evicted or use the overflow entry.
+func TestTakeAllResultsMatchUsage(t *testing.T) {
 	testkit.Long(t)
 	for seed := range testkit.Seeds(t, 6) {
 		rnd := rand.New(rand.NewPCG(seed, 9))
@@ -114,8 +115,8 @@ func TestTakeAllIsTakes(t *testing.T) {
 		}
 		tab := New(cfg)
 		limits := []*Limit{define(t, tab, "a", tokenBucket(1, second, 20)), define(t, tab, "b", tokenBucket(7, hour, 50))}
-		sum, told, now := int64(0), int64(0), int64(0)
-		emit := func(_ *Limit, _ uint64, r Row) { told += r.N }
+		sum, flushed, now := int64(0), int64(0), int64(0)
+		emit := func(_ *Limit, _ uint64, r Row) { flushed += r.N }
 		for range 10_000 {
 			now += rnd.Int64N(second / 10)
 			asks := make([]Ask, rnd.IntN(12))
@@ -133,17 +134,17 @@ func TestTakeAllIsTakes(t *testing.T) {
 				sum += a.N
 				want[i] = into[i].Remaining
 				if !into[i].OK {
-					t.Fatalf("seed %d: admitted, but %v", seed, into)
+					t.Fatalf("seed %d: TakeAll was allowed with the results %v, want all OK", seed, into)
 				}
 			}
-			if refused := slices.ContainsFunc(into, func(r Result) bool { return !r.OK }); refused == ok {
-				t.Fatalf("seed %d: %v, but %v", seed, ok, into)
+			if denied := slices.ContainsFunc(into, func(r Result) bool { return !r.OK }); denied == ok {
+				t.Fatalf("seed %d: TakeAll = %v with the results %v, want true exactly if all are OK", seed, ok, into)
 			}
 			if cfg.MaxKeys == 5000 && ok {
-				for i := len(asks) - 1; i >= 0; i-- { // the last of each key tells
+				for i := len(asks) - 1; i >= 0; i-- { // only a key's last result is its final state
 					a := asks[i]
 					if got := tab.Peek(a.Limit, a.Hash, now, 0).Remaining; got != want[i] && !slices.ContainsFunc(asks[i+1:], func(b Ask) bool { return b.Hash == a.Hash }) {
-						t.Fatalf("seed %d: %d remain, the result says %d", seed, got, want[i])
+						t.Fatalf("seed %d: %d remain, want the result's %d", seed, got, want[i])
 					}
 				}
 			}
@@ -152,11 +153,11 @@ func TestTakeAllIsTakes(t *testing.T) {
 			}
 		}
 		tab.Drain(false, emit)
-		if told != sum {
-			t.Errorf("seed %d: told of %d events, taken %d", seed, told, sum)
+		if flushed != sum {
+			t.Errorf("seed %d: flushed %d events, want the %d taken", seed, flushed, sum)
 		}
 		if over := tab.Stats().Overflowed; (over > 0) != (cfg.MaxKeys == 30) {
-			t.Errorf("seed %d: %d overflowed of %d keys", seed, over, cfg.MaxKeys)
+			t.Errorf("seed %d: %d overflowed with MaxKeys %d, want some only in the small table", seed, over, cfg.MaxKeys)
 		}
 		checkInvariants(t, tab)
 	}

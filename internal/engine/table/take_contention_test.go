@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A yield is not usage: another node could never take it back.
+// A yield is refill that this node leaves to its peers. Snapshots and comparisons do not count it
+// as usage, because another node could never undo it.
 func TestYieldStaysLocal(t *testing.T) {
 	tab := New(Config{Record: true, MaxKeys: 3000})
 	l, hash := define(t, tab, "a", tokenBucket(100, second, 100)), keyHash(1)
@@ -24,7 +25,7 @@ func TestYieldStaysLocal(t *testing.T) {
 	})
 	peer := Other{Saved: &Saved{Hash: hash, At: second}, As: l.Def()}
 	if d := tab.Compare(l, 0, peer, Tolerance{}); d != (Difference{}) {
-		t.Errorf("Compare with the same usage = %+v", d)
+		t.Errorf("Compare with the same usage = %+v, want no difference", d)
 	}
 	tab.Merge(l, 0, peer)
 	if used, _ := tab.Used(l, hash, 0); used != 100 {

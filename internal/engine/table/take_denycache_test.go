@@ -12,20 +12,20 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// deniedOften returns a table with a key in the deny cache. Its bucket of 10 per hour is
-// empty at time 0.
+// cachedHourlyKey returns a table with a key in the deny cache. Its bucket of 10 per hour is empty
+// at time 0.
 func cachedHourlyKey(t *testing.T) (tab *Table, l *Limit, hash uint64, s *shard) {
 	tab = New(Config{Record: true, MaxKeys: 1000})
 	l = define(t, tab, "x", tokenBucket(10, hour, 10))
 	hash = l.Hash("ann")
 	s = tab.shard(hash)
 	if !tab.Take(l, hash, 0, 10).OK {
-		t.Fatal("the first take is refused")
+		t.Fatal("the first take is denied, want it allowed")
 	}
 	for range 3 * denyStreak {
 		tab.Take(l, hash, 0, 1)
 	}
-	if s.mu.seq.Load()&1 == 0 {
+	if s.mu.seq.Load()&1 == 0 { // odd while the cache is valid
 		t.Fatal("the key is not cached")
 	}
 	return tab, l, hash, s
@@ -33,7 +33,7 @@ func cachedHourlyKey(t *testing.T) (tab *Table, l *Limit, hash uint64, s *shard)
 
 // A cached key is denied while another goroutine holds the lock, and every denial is
 // counted.
-func TestRefusedWithoutTheLock(t *testing.T) {
+func TestDeniedWithoutTheLock(t *testing.T) {
 	tab, l, hash, s := cachedHourlyKey(t)
 	s.mu.Mutex.Lock()
 	for _, n := range []int64{1, 2, 11, math.MaxInt64} {
@@ -51,15 +51,15 @@ func TestRefusedWithoutTheLock(t *testing.T) {
 		t.Errorf("%d denied, want 2^32 more for the oversized request", denied)
 	}
 	if r := tab.Take(l, hash, hour/10, 1); !r.OK {
-		t.Errorf("got %+v when an event is back", r)
+		t.Errorf("got %+v after an event has refilled, want OK", r)
 	}
 }
 
 // With concurrent denials and refunds of one key, each refunded event is allowed once.
-func TestRefusalsBesideRefunds(t *testing.T) {
+func TestDenialsDuringRefunds(t *testing.T) {
 	tab, l, hash, _ := cachedHourlyKey(t)
-	var given, got, refused atomic.Int64
-	var takers, giver sync.WaitGroup
+	var refunded, taken, denials atomic.Int64
+	var takers, refunder sync.WaitGroup
 	stop := make(chan struct{})
 	for range 3 {
 		takers.Go(func() {
@@ -70,42 +70,43 @@ func TestRefusalsBesideRefunds(t *testing.T) {
 				default:
 				}
 				if tab.Take(l, hash, 0, 1).OK {
-					got.Add(1)
+					taken.Add(1)
 				} else {
-					refused.Add(1)
+					denials.Add(1)
 				}
 			}
 		})
 	}
-	giver.Go(func() {
-		for given.Load() < 2000 {
-			given.Add(tab.Refund(l, hash, 0, 2, Row{}))
+	refunder.Go(func() {
+		for refunded.Load() < 2000 {
+			refunded.Add(tab.Refund(l, hash, 0, 2, Row{}))
 			tab.Peek(l, hash, 0, 1)
 		}
 		close(stop)
 	})
-	giver.Wait()
+	refunder.Wait()
 	takers.Wait()
 	for tab.Take(l, hash, 0, 1).OK {
-		got.Add(1)
+		taken.Add(1)
 	}
-	if got.Load() != given.Load() {
-		t.Errorf("%d were given back, and %d admitted", given.Load(), got.Load())
+	if taken.Load() != refunded.Load() {
+		t.Errorf("refunded %d events and allowed %d, want the same number", refunded.Load(), taken.Load())
 	}
-	if allowed, denied := l.Counts(); allowed != 10+got.Load() || denied < refused.Load() {
-		t.Errorf("counted %d and %d, of %d and %d", allowed, denied, 10+got.Load(), refused.Load())
+	if allowed, denied := l.Counts(); allowed != 10+taken.Load() || denied < denials.Load() {
+		t.Errorf("counted %d allowed and %d denied, want %d and at least %d", allowed, denied, 10+taken.Load(), denials.Load())
 	}
 }
 
-// cachedKey returns a table with one key that was denied often enough to be cached.
+// cachedKey returns a table in which key 7 was denied often enough to be cached. Its bucket of 10
+// is empty at time 0, and refills one event a second.
 func cachedKey(t *testing.T) (tab *Table, l *Limit, s *shard) {
 	tab = New(Config{Record: true})
 	l = define(t, tab, "x", tokenBucket(1, second, 10))
 	s = tab.shard(7)
 	tab.Take(l, 7, 0, 10)
 	for i := range 2 * denyStreak {
-		if up := s.mu.seq.Load()&1 != 0; up != (i > denyStreak) {
-			t.Fatalf("after %d denials, cached = %v", i, up)
+		if cached := s.mu.seq.Load()&1 != 0; cached != (i > denyStreak) {
+			t.Fatalf("after %d denials, cached = %v, want %v", i, cached, i > denyStreak)
 		}
 		tab.Take(l, 7, 0, 1)
 	}
@@ -125,7 +126,7 @@ func TestDenyCache(t *testing.T) {
 		name   string
 		change func(tab *Table, l *Limit)
 		now, n int64
-		stays  bool
+		stays  bool // the cache is still valid after the take
 	}{
 		{"nothing", func(*Table, *Limit) {}, 5, 1, true},
 		{"more than is left", func(*Table, *Limit) {}, 3 * second, 4, true},
@@ -136,30 +137,30 @@ func TestDenyCache(t *testing.T) {
 		{"a charge of another key", func(tab *Table, l *Limit) { charge(tab, l, 8, 1, 3, 0, 100*second) }, 5, 1, false},
 		{"a refund", func(tab *Table, l *Limit) { tab.Refund(l, 7, 1, 3, Row{}) }, 5, 1, false},
 		{"a ban", func(tab *Table, l *Limit) { _ = tab.Ban(l, 7, 1, 99*second) }, 5, 1, false},
-		{"a drain", func(tab *Table, l *Limit) { tab.Drain(false, discardDelta) }, 5, 1, false},
+		{"a flush", func(tab *Table, l *Limit) { tab.Drain(false, discardDelta) }, 5, 1, false},
 		{"a sweep", func(tab *Table, l *Limit) { tab.Sweep(1, len(tab.shards), nil) }, 5, 1, false},
-		{"all of two", func(tab *Table, l *Limit) { tab.TakeAll([]Ask{{l, 7, 1}, {l, 8, 1}}, 1, make([]Result, 2)) }, 5, 1, false},
+		{"a TakeAll", func(tab *Table, l *Limit) { tab.TakeAll([]Ask{{l, 7, 1}, {l, 8, 1}}, 1, make([]Result, 2)) }, 5, 1, false},
 		{"another key", func(tab *Table, l *Limit) { tab.Take(l, 8, 1, 1) }, 5, 1, false},
 	} {
 		tab, l, s := cachedKey(t)
 		if tab.shard(8) != s {
-			t.Fatal("the keys lie in two shards")
+			t.Fatal("keys 7 and 8 are in different shards, want the same")
 		}
 		c.change(tab, l)
-		up := s.mu.seq.Load()
+		seq := s.mu.seq.Load()
 		got := tab.Take(l, 7, c.now, c.n)
-		if stays := up&1 != 0 && s.mu.seq.Load() == up; stays != c.stays {
-			t.Errorf("%s: cache still valid = %v", c.name, stays)
+		if stays := seq&1 != 0 && s.mu.seq.Load() == seq; stays != c.stays {
+			t.Errorf("%s: cache still valid = %v, want %v", c.name, stays, c.stays)
 		}
 		tab2, l2, s2 := cachedKey(t)
 		c.change(tab2, l2)
 		s2.invalidateCache()
 		if want := tab2.Take(l2, 7, c.now, c.n); got != want {
-			t.Errorf("%s: got %+v, by the lock %+v", c.name, got, want)
+			t.Errorf("%s: got %+v, want the locked path's %+v", c.name, got, want)
 		}
 		allowed, denied := l.Counts()
 		if a, d := l2.Counts(); allowed != a || denied != d {
-			t.Errorf("%s: counted %d and %d, by the lock %d and %d", c.name, allowed, denied, a, d)
+			t.Errorf("%s: counted %d and %d, want the locked path's %d and %d", c.name, allowed, denied, a, d)
 		}
 		checkInvariants(t, tab)
 	}
@@ -171,12 +172,12 @@ func TestDenyCacheIsPerDefinition(t *testing.T) {
 	first, _, _ := cachedKey(t)
 	other := define(t, first, "other", tokenBucket(1, second, 10))
 	if r := first.Take(other, 7, 0, 1); !r.OK {
-		t.Errorf("another limit: got %+v", r)
+		t.Errorf("another limit: got %+v, want OK", r)
 	}
 	tab, l, _ := cachedKey(t)
 	define(t, tab, "x", tokenBucket(10, second, 20))
 	if r := tab.Take(l, 7, 0, 1); !r.OK {
-		t.Errorf("a wider limit: got %+v", r)
+		t.Errorf("a raised limit: got %+v, want OK", r)
 	}
 }
 
@@ -196,7 +197,7 @@ func TestDenyCacheWithStalledCaller(t *testing.T) {
 		t.Errorf("got %+v, want a wait of a second", r)
 	}
 	if r := tab.Take(l, 7, later+second, 1); !r.OK || r.Remaining != 0 {
-		t.Errorf("a second later: got %+v", r)
+		t.Errorf("a second later: got %+v, want OK and 0 remaining", r)
 	}
 }
 
@@ -213,12 +214,12 @@ func testDenyCacheConcurrent(t *testing.T, d Def) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", d)
 	var all sync.WaitGroup
-	var admitted [takers]int64
+	var taken [takers]int64
 	for i := range takers {
 		all.Go(func() {
 			for j := range each {
 				if tab.Take(l, 7, 0, 1).OK {
-					admitted[i]++
+					taken[i]++
 				}
 				if j%1000 == 999 {
 					charge(tab, l, 7, 0, 1, 0, 100*hour)
@@ -229,29 +230,30 @@ func testDenyCacheConcurrent(t *testing.T, d Def) {
 	}
 	all.Wait()
 	sum := int64(0)
-	for _, n := range admitted {
+	for _, n := range taken {
 		sum += n
 	}
 	allowed, denied := l.Counts()
 	if allowed != sum || allowed+denied != takers*each {
-		t.Errorf("counted %d allowed and %d denied of %d, of which %d were admitted", allowed, denied, takers*each, sum)
+		t.Errorf("counted %d allowed and %d denied, want %d in total and %d allowed", allowed, denied, takers*each, sum)
 	}
 	if sum < 10 || sum > 10+2*takers*each/1000 {
-		t.Errorf("%d admitted", sum)
+		t.Errorf("%d allowed, want 10 to %d", sum, 10+2*takers*each/1000)
 	}
 	if l.cachedDenials.Load().load() == 0 {
-		t.Error("nothing was refused without the lock")
+		t.Error("the cache served no denials, want some")
 	}
 }
 
-// cachedKinds returns a limit of each kind that the deny cache holds.
+// cachedAlgorithms returns a definition for each algorithm that the deny cache holds.
 func cachedAlgorithms(events, per int64) map[string]Def {
 	defs := allAlgorithms(events, per)
 	delete(defs, "log")
 	return defs
 }
 
-// Two tables run the same random operations, one of them without ever reading its deny cache.
+// The deny cache changes no result. Two tables run the same random operations, one of them without
+// ever reading its cache.
 func TestDenyCacheAgainstLockedPath(t *testing.T) {
 	const day = 24 * hour
 	defs := []Def{
@@ -320,7 +322,7 @@ func TestDenyCacheAgainstLockedPath(t *testing.T) {
 			t.Errorf("definition %d: counted %d allowed and %d denied, want %d and %d", i, allowed, denied, a, d)
 		}
 		if hits := cached.cachedDenials.Load().load(); hits < denied/4 {
-			t.Errorf("definition %d: the cache served only %d of %d denied events", i, hits, denied)
+			t.Errorf("definition %d: the cache served only %d of %d denied events, want at least a quarter", i, hits, denied)
 		}
 		checkInvariants(t, cached.table)
 	}

@@ -5,16 +5,16 @@ import (
 	"testing"
 )
 
-// What a store has admitted is charged although it does not fit, told once, and debt that
-// waiting pays off.
-func TestSpendIsNeverRefused(t *testing.T) {
+// Spend consumes events that a store has allowed, even beyond the limit. They are replicated once,
+// and later takes wait until the debt is repaid.
+func TestSpendIsNeverDenied(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: true})
 			l := define(t, tab, name, d)
 			now := 100 * second
 			if r := tab.Spend(l, 7, now, 4, true); !r.OK || r.Remaining != 6 {
-				t.Errorf("4 of 10: got %+v", r)
+				t.Errorf("4 of 10: got %+v, want OK and 6 remaining", r)
 			}
 			if r := tab.Spend(l, 7, now, 9, true); !r.OK || r.Remaining != 0 || r.RetryAfter != 0 {
 				t.Errorf("9 more: got %+v, want none left, and OK", r)
@@ -26,10 +26,10 @@ func TestSpendIsNeverRefused(t *testing.T) {
 				t.Errorf("exceeded by %d, want 3", got)
 			}
 			if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{tab.Mark(l, now): 13}) {
-				t.Errorf("told %v, want 13 events", got)
+				t.Errorf("flushed %v, want 13 events", got)
 			}
 			if r := tab.Take(l, 7, now, 1); r.OK || r.RetryAfter <= 0 || !tab.Take(l, 7, now+r.RetryAfter, 1).OK {
-				t.Errorf("a take in debt: got %+v, want a refusal that is worth its wait", r)
+				t.Errorf("a take in debt: got %+v, want a denial, and success after its RetryAfter", r)
 			}
 			if allowed, denied := l.Counts(); allowed != 14 || denied != 1 {
 				t.Errorf("counted %d, %d, want 14 allowed and 1 denied", allowed, denied)
@@ -54,7 +54,7 @@ func TestSpendThenBan(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := tab.Take(l, 7, now, 1); r.OK || r.RetryAfter < second {
-			t.Errorf("%s: got %+v of a banned key, want a refusal", name, r)
+			t.Errorf("%s: got %+v of a banned key, want a denial", name, r)
 		}
 		if used, ban := tab.Used(l, 7, now); used != 16 || ban != second {
 			t.Errorf("%s: %d used, banned for %d, want 16 and a second", name, used, ban)
@@ -66,7 +66,7 @@ func TestSpendThenBan(t *testing.T) {
 	}
 }
 
-// A hold is told by its record: Spend of one leaves nothing unsent.
+// Spend can leave no delta to flush. Holds need that, because they are replicated separately.
 func TestSpendWithoutReplication(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
@@ -74,13 +74,13 @@ func TestSpendWithoutReplication(t *testing.T) {
 		tab.Spend(l, 7, 100*second, 4, false)
 		tab.Spend(l, 7, 100*second, 40, false)
 		if got := flushByKey(tab); len(got) != 0 {
-			t.Errorf("%s: told %v, want nothing", name, got)
+			t.Errorf("%s: flushed %v, want nothing", name, got)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
-// What is given back of more than the limit held is no more than was used.
+// A refund is subtracted from the whole usage, including the part beyond the limit.
 func TestSpendAndRefund(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: true})
@@ -88,7 +88,7 @@ func TestSpendAndRefund(t *testing.T) {
 		mark := tab.Mark(l, 100*second)
 		tab.Spend(l, 7, 100*second, 15, true)
 		if got := tab.Refund(l, 7, 100*second, 6, mark); got != 6 {
-			t.Errorf("%s: gave %d back, want 6", name, got)
+			t.Errorf("%s: refunded %d, want 6", name, got)
 		}
 		if used, _ := tab.Used(l, 7, 100*second); used != 9 {
 			t.Errorf("%s: %d used, want 9", name, used)
@@ -97,7 +97,8 @@ func TestSpendAndRefund(t *testing.T) {
 	}
 }
 
-// A key without room is charged on the overflow entry; limits without keys only count.
+// Spend uses the overflow entry for a key that does not fit. Under a blocked limit, it succeeds and
+// keeps no usage.
 func TestSpendWhereThereIsNoEntry(t *testing.T) {
 	tab := New(Config{MaxKeys: 1, Record: true})
 	l := define(t, tab, "a", tokenBucket(10, 10*second, 10))
@@ -106,12 +107,12 @@ func TestSpendWhereThereIsNoEntry(t *testing.T) {
 	if got := tab.Stats().Overflowed; got != 1 {
 		t.Errorf("overflowed %d times, want once", got)
 	}
-	flat := define(t, tab, "none", Def{Kind: Blocked})
-	if r := tab.Spend(flat, 1, 0, 3, true); !r.OK {
-		t.Errorf("blocked meanwhile: got %+v, want what was admitted to stand", r)
+	blocked := define(t, tab, "none", Def{Kind: Blocked})
+	if r := tab.Spend(blocked, 1, 0, 3, true); !r.OK {
+		t.Errorf("a blocked limit: got %+v, want OK", r)
 	}
-	if used, _ := tab.Used(flat, 1, 0); used != 0 {
-		t.Errorf("%d used of a blocked limit", used)
+	if used, _ := tab.Used(blocked, 1, 0); used != 0 {
+		t.Errorf("%d used of a blocked limit, want 0", used)
 	}
 }
 
@@ -125,7 +126,7 @@ func TestTakeBelow(t *testing.T) {
 			t.Errorf("%s: got %+v, %d, %v, want 8 events", name, r, used, ok)
 		}
 		if r, used, ok := tab.TakeBelow(l, 7, now, 1, 8); ok || r.OK || used != 8 {
-			t.Errorf("%s: got %+v, %d, %v, want it left to others", name, r, used, ok)
+			t.Errorf("%s: got %+v, %d, %v, want no decision, and 8 used", name, r, used, ok)
 		}
 		if allowed, denied := l.Counts(); allowed != 8 || denied != 0 {
 			t.Errorf("%s: counted %d, %d, want 8 allowed and none denied", name, allowed, denied)
@@ -134,10 +135,10 @@ func TestTakeBelow(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, _, ok := tab.TakeBelow(l, 7, now, 1, 8); !ok || r.OK || r.RetryAfter < second {
-			t.Errorf("%s: got %+v, %v of a banned key, want a refusal", name, r, ok)
+			t.Errorf("%s: got %+v, %v of a banned key, want a denial", name, r, ok)
 		}
 		if _, ban := tab.Used(l, 7, now); ban != second {
-			t.Errorf("%s: banned for %d", name, ban)
+			t.Errorf("%s: banned for %d, want a second", name, ban)
 		}
 		checkInvariants(t, tab)
 	}

@@ -7,12 +7,14 @@ import (
 	"github.com/stint-go/stint/bucket"
 )
 
-// take is one line of a table of takes of one key.
+// takeStep is one of a sequence of takes of one key: n events at the time now.
 type takeStep struct {
 	now, n int64
-	want   Result
+	want   Result // OK, Remaining, RetryAfter, ResetAfter
 }
 
+// A take is allowed if the bucket holds enough events, and a denial changes nothing. Peek predicts
+// each decision. A step is {now, n, Result{OK, Remaining, RetryAfter, ResetAfter}}.
 func TestTake(t *testing.T) {
 	const never = bucket.Never
 	for name, c := range map[string]struct {
@@ -35,7 +37,7 @@ func TestTake(t *testing.T) {
 			{0, 1, Result{true, 4, 0, second}},
 			{0, 6, Result{false, 4, never, second}},
 		}},
-		// Idle for ten years; costs near the greatest number.
+		// Idle for ten years; costs near math.MaxInt64.
 		"ten years": {tokenBucket(1, second, 2), []takeStep{
 			{0, 2, Result{true, 0, 0, 2 * second}},
 			{87600 * hour, 1, Result{true, 1, 0, second}},
@@ -47,7 +49,7 @@ func TestTake(t *testing.T) {
 			{0, 1 << 60, Result{true, 0, 0, 1 << 61}},
 			{1, 1 << 60, Result{false, 1, 1<<60 - 1, 1<<61 - 1}},
 		}},
-		// Refusals do not extend the wait.
+		// Denials do not extend the wait.
 		"hammering": {tokenBucket(1, 10*second, 1), []takeStep{
 			{0, 1, Result{true, 0, 0, 10 * second}},
 			{1 * second, 1, Result{false, 0, 9 * second, 9 * second}},
@@ -83,10 +85,10 @@ func TestTake(t *testing.T) {
 			for i, k := range c.takes {
 				peek := tab.Peek(l, hash, k.now, k.n)
 				if peek.OK != k.want.OK || !peek.OK && peek != k.want {
-					t.Errorf("line %d: a peek says %+v, want of the take %+v", i, peek, k.want)
+					t.Errorf("step %d: Peek = %+v, want the decision of %+v", i, peek, k.want)
 				}
 				if got := tab.Take(l, hash, k.now, k.n); got != k.want {
-					t.Errorf("line %d: take of %d at %d = %+v, want %+v", i, k.n, k.now, got, k.want)
+					t.Errorf("step %d: take of %d at %d = %+v, want %+v", i, k.n, k.now, got, k.want)
 				}
 			}
 			checkInvariants(t, tab)
@@ -94,7 +96,7 @@ func TestTake(t *testing.T) {
 	}
 }
 
-func TestRefusedAndPeekedInsertNothing(t *testing.T) {
+func TestDenialsAndPeeksCreateNoEntry(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", tokenBucket(1, second, 5))
 	tab.Take(l, 1, 0, 6)
@@ -105,12 +107,12 @@ func TestRefusedAndPeekedInsertNothing(t *testing.T) {
 	if got := tab.Stats().Keys; got != 0 {
 		t.Errorf("%d keys, want none", got)
 	}
-	if all, _, any := flushDeltas(tab, false); any || len(all) > 0 {
-		t.Errorf("drained %v, want nothing", all)
+	if all, _, emitted := flushDeltas(tab, false); emitted || len(all) > 0 {
+		t.Errorf("flushed %v, want nothing", all)
 	}
 }
 
-// TestSameKeyOfTwoLimits: not even a shared hash makes two limits share a budget.
+// Not even a shared hash makes two limits share a budget.
 func TestSameKeyOfTwoLimits(t *testing.T) {
 	tab := New(Config{})
 	a, b := define(t, tab, "a", tokenBucket(1, hour, 1)), define(t, tab, "b", tokenBucket(1, hour, 1))
@@ -120,27 +122,28 @@ func TestSameKeyOfTwoLimits(t *testing.T) {
 	const hash = 42
 	for _, l := range []*Limit{a, b} {
 		if got := tab.Take(l, hash, 0, 1); !got.OK {
-			t.Errorf("first take of limit %#x refused: %+v", l.ID(), got)
+			t.Errorf("first take of limit %#x: got %+v, want OK", l.ID(), got)
 		}
 	}
 	if got := tab.Take(a, hash, 0, 1); got.OK {
-		t.Errorf("second take of a admitted: %+v", got)
+		t.Errorf("second take of a: got %+v, want a denial", got)
 	}
 }
 
+// A limit counts allowed and denied events, but not peeks. One denied request adds at most 2^32.
 func TestCounts(t *testing.T) {
 	tab := New(Config{})
 	a, b := define(t, tab, "a", tokenBucket(1, hour, 5)), define(t, tab, "b", Def{Kind: Blocked})
 	for hash := range uint64(100) {
 		hash *= 0x9e3779b97f4a7c15
-		tab.Take(a, hash, 0, 3) // admitted
-		tab.Take(a, hash, 0, 3) // refused
-		tab.Take(a, hash, 0, 9) // refused
+		tab.Take(a, hash, 0, 3) // allowed
+		tab.Take(a, hash, 0, 3) // denied
+		tab.Take(a, hash, 0, 9) // denied
 		tab.Take(a, hash, 0, 0)
 		tab.Peek(a, hash, 0, 1)
 		tab.Take(b, hash, 0, 2)
 	}
-	for range 2 { // asking changes nothing
+	for range 2 { // reading does not reset the counts
 		if allowed, denied := a.Counts(); allowed != 300 || denied != 1200 {
 			t.Errorf("a: %d allowed, %d denied, want 300 and 1200", allowed, denied)
 		}
@@ -172,7 +175,7 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 	user := []Ask{}
 	for name, d := range allAlgorithms(1e6, hour) {
 		k := define(t, tab, name, d)
-		if d.Kind != Log { // which grows
+		if d.Kind != Log { // a log allocates as it grows
 			user = append(user, Ask{k, k.Hash("ann"), 1})
 		}
 	}
@@ -180,25 +183,25 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 	mark := tab.Mark(fix, 0)
 	tab.Ban(l, l.Hash("banned"), 0, hour)
 	for name, f := range map[string]func(){
-		"admitted": func() { tab.Take(l, l.Hash("key"), now, 1) },
-		"refused":  func() { tab.Take(m, m.Hash("key"), now, 1) },
-		"never":    func() { tab.Take(m, m.Hash("other"), now, 2) },
-		"peek":     func() { tab.Peek(l, l.Hash("key"), now, 1) },
-		"window":   func() { tab.Take(fix, fix.Hash("key"), now, 1) },
-		"log":      func() { tab.Take(log, log.Hash("key"), now, 1) },
-		"hold":     func() { tab.Hold(fix, fix.Hash("key"), now, 1) },
-		"refund":   func() { tab.Refund(fix, fix.Hash("key"), now, 1, mark) },
-		"reset":    func() { tab.Reset(fix, fix.Hash("key"), now) },
-		"banned":   func() { tab.Take(l, l.Hash("banned"), now, 1) },
-		"three":    func() { tab.TakeAll(user, now, into) },
-		"row":      func() { tab.Charge(fix, fix.Hash("key"), now, Row{1, 0, hour}, 0) },
-		"charge":   func() { charge(tab, l, l.Hash("key"), now, 1, now, second) },
-		"all":      func() { tab.TakeAll(asks, now, into) },
-		"drain":    func() { tab.Take(l, l.Hash("key"), now, 1); tab.Drain(false, emit) },
-		"sweep":    func() { tab.Sweep(now, 100, nil) },
+		"allowed": func() { tab.Take(l, l.Hash("key"), now, 1) },
+		"denied":  func() { tab.Take(m, m.Hash("key"), now, 1) },
+		"never":   func() { tab.Take(m, m.Hash("other"), now, 2) },
+		"peek":    func() { tab.Peek(l, l.Hash("key"), now, 1) },
+		"window":  func() { tab.Take(fix, fix.Hash("key"), now, 1) },
+		"log":     func() { tab.Take(log, log.Hash("key"), now, 1) },
+		"hold":    func() { tab.Hold(fix, fix.Hash("key"), now, 1) },
+		"refund":  func() { tab.Refund(fix, fix.Hash("key"), now, 1, mark) },
+		"reset":   func() { tab.Reset(fix, fix.Hash("key"), now) },
+		"banned":  func() { tab.Take(l, l.Hash("banned"), now, 1) },
+		"three":   func() { tab.TakeAll(user, now, into) },
+		"row":     func() { tab.Charge(fix, fix.Hash("key"), now, Row{1, 0, hour}, 0) },
+		"charge":  func() { charge(tab, l, l.Hash("key"), now, 1, now, second) },
+		"all":     func() { tab.TakeAll(asks, now, into) },
+		"flush":   func() { tab.Take(l, l.Hash("key"), now, 1); tab.Drain(false, emit) },
+		"sweep":   func() { tab.Sweep(now, 100, nil) },
 	} {
 		if got := testing.AllocsPerRun(1000, func() { now++; f() }); got != 0 {
-			t.Errorf("%s: %v allocations", name, got)
+			t.Errorf("%s: %v allocations, want 0", name, got)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
+// A take is allowed if it fits the window or log, and a denial changes nothing. Peek predicts each
+// decision. A step is {now, n, Result{OK, Remaining, RetryAfter, ResetAfter}}.
 func TestTakeOfWindowsAndLogs(t *testing.T) {
 	const never = bucket.Never
 	for name, c := range map[string]struct {
@@ -52,7 +54,7 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 			{0, 1, Result{true, 4, 0, second}},
 			{0, 6, Result{false, 4, never, second}},
 		}},
-		// Idle for ten years; limits and costs near the greatest number.
+		// Idle for ten years; limits and costs near math.MaxInt64.
 		"fixed, ten years": {fixed(math.MaxInt64, second), []takeStep{
 			{0, math.MaxInt64 - 1, Result{true, 1, 0, second}},
 			{0, math.MaxInt64, Result{false, 1, second, second}},
@@ -75,10 +77,10 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 			for i, k := range c.takes {
 				peek := tab.Peek(l, hash, k.now, k.n)
 				if peek.OK != k.want.OK || !peek.OK && peek != k.want {
-					t.Errorf("line %d: a peek says %+v, want of the take %+v", i, peek, k.want)
+					t.Errorf("step %d: Peek = %+v, want the decision of %+v", i, peek, k.want)
 				}
 				if got := tab.Take(l, hash, k.now, k.n); got != k.want {
-					t.Errorf("line %d: take of %d at %d = %+v, want %+v", i, k.n, k.now, got, k.want)
+					t.Errorf("step %d: take of %d at %d = %+v, want %+v", i, k.n, k.now, got, k.want)
 				}
 			}
 			checkInvariants(t, tab)
@@ -86,8 +88,8 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 	}
 }
 
-// TestRefusalsLeaveNothing: neither an entry nor a log comes of a refused take.
-func TestRefusalsLeaveNothing(t *testing.T) {
+// Under every algorithm, an operation that leaves no usage creates neither an entry nor a delta.
+func TestNoEntryWithoutUsage(t *testing.T) {
 	for name, d := range allAlgorithms(5, second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
@@ -98,18 +100,18 @@ func TestRefusalsLeaveNothing(t *testing.T) {
 		tab.Hold(l, 5, 0, -1)
 		tab.Borrow(l, 6, 0, 6)
 		if got := tab.Refund(l, 7, 0, 1, tab.Mark(l, 0)); got != 0 {
-			t.Errorf("%s: refunded %d of a key that nothing was taken of", name, got)
+			t.Errorf("%s: refunded %d events of an unused key, want 0", name, got)
 		}
 		if got := tab.Reset(l, 8, 0); got != 0 {
-			t.Errorf("%s: reset %d", name, got)
+			t.Errorf("%s: reset %d, want 0", name, got)
 		}
-		tab.Charge(l, 9, 50*second, Row{3, 0, 0}, 0)       // long over
-		tab.Charge(l, 10, 50*second, Row{3, 0, second}, 0) // long over
+		tab.Charge(l, 9, 50*second, Row{3, 0, 0}, 0)       // expired
+		tab.Charge(l, 10, 50*second, Row{3, 0, second}, 0) // expired
 		if got := tab.Stats().Keys; got != 0 {
 			t.Errorf("%s: %d keys, want none", name, got)
 		}
-		if all, _, any := flushDeltas(tab, false); any {
-			t.Errorf("%s: drained %v, want nothing", name, all)
+		if all, _, emitted := flushDeltas(tab, false); emitted {
+			t.Errorf("%s: flushed %v, want nothing", name, all)
 		}
 		checkInvariants(t, tab)
 	}
@@ -130,8 +132,7 @@ func TestResetOfAFractionIsReplicated(t *testing.T) {
 	}
 }
 
-// TestWall: windows are cut from cluster time, whatever the node's own.
-func TestWall(t *testing.T) {
+func TestWindowsAlignToClusterTime(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", fixed(3, 10*second))
 	tab.SetWall(1000*hour + 7*second)
@@ -142,14 +143,14 @@ func TestWall(t *testing.T) {
 		t.Errorf("Mark = %v, want %v", got, want)
 	}
 	if got := tab.Take(l, 7, 2*second, 3); got.ResetAfter != second {
-		t.Errorf("%+v, want one second left of the window", got)
+		t.Errorf("got %+v, want one second left of the window", got)
 	}
 	if got := tab.Take(l, 7, 3*second, 3); !got.OK {
-		t.Errorf("refused in the next window: %+v", got)
+		t.Errorf("in the next window: got %+v, want OK", got)
 	}
 	want := map[Row]int64{{0, 1000 * hour, 10 * second}: 3, {0, 1000*hour + 10*second, 10 * second}: 3}
 	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
-		t.Errorf("told %v, want %v", got, want)
+		t.Errorf("flushed %v, want %v", got, want)
 	}
 	tab.SetWall(math.MaxInt64)
 	tab.Take(l, 7, math.MaxInt64, 1)
@@ -160,8 +161,8 @@ func TestWall(t *testing.T) {
 	checkInvariants(t, tab)
 }
 
-// TestWallSteps: in a window, a clock that steps back mints nothing and locks
-// nobody out; what is unsent is told as of the window it counts in now.
+// If cluster time steps back, a window's key neither gains budget nor stays locked out. Its unsent
+// delta is flushed for the window in which it now counts.
 func TestWallSteps(t *testing.T) {
 	for name, d := range map[string]Def{"fixed": fixed(10, minute), "sliding": sliding(10, minute)} {
 		tab := New(Config{Record: true})
@@ -170,13 +171,13 @@ func TestWallSteps(t *testing.T) {
 		tab.Take(l, 7, 0, 10)
 		tab.SetWall(92 * hour)
 		if got := tab.Take(l, 7, 0, 1); got.OK {
-			t.Errorf("%s: admitted after the clock went back: %+v", name, got)
+			t.Errorf("%s: after the clock went back: got %+v, want a denial", name, got)
 		}
 		if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 92 * hour, minute}: 10}) {
-			t.Errorf("%s: told %v, want 10 events of the window at 92 h", name, got)
+			t.Errorf("%s: flushed %v, want 10 events of the window at 92 h", name, got)
 		}
 		if got := tab.Take(l, 7, 2*minute, 1); !got.OK {
-			t.Errorf("%s: still refused two windows later: %+v", name, got)
+			t.Errorf("%s: two windows later: got %+v, want OK", name, got)
 		}
 		tab.SetWall(92*hour + 11*second) // forward, in the same window
 		if got := tab.Peek(l, 7, 2*minute, 0); got.Remaining != 9 {
@@ -186,45 +187,42 @@ func TestWallSteps(t *testing.T) {
 	}
 }
 
-const minute = 60 * second
-
-// TestRows: what is unsent is told once, in the window in which it was spent.
-func TestRows(t *testing.T) {
+func TestDeltaIsFlushedOnceInItsOwnWindow(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", sliding(100, 10*second))
 	at := func(start int64) Row { return Row{0, start * second, 10 * second} }
-	expect := func(what string, want map[Row]int64) {
+	wantFlushed := func(what string, want map[Row]int64) {
 		t.Helper()
 		got := flushByKey(tab)[limitKey{l, 7}]
 		if !maps.Equal(got, want) {
-			t.Errorf("%s: told %v, want %v", what, got, want)
+			t.Errorf("%s: flushed %v, want %v", what, got, want)
 		}
 		checkInvariants(t, tab)
 	}
 	tab.Take(l, 7, 5*second, 3)
 	tab.Take(l, 7, 12*second, 4)
-	expect("two windows", map[Row]int64{at(0): 3, at(10): 4})
-	expect("again", nil)
+	wantFlushed("two windows", map[Row]int64{at(0): 3, at(10): 4})
+	wantFlushed("again", nil)
 	tab.Take(l, 7, 25*second, 5)
 	tab.Charge(l, 7, 29*second, Row{2, 30 * second, 10 * second}, 0) // a peer is a little ahead
 	tab.Take(l, 7, 29*second, 1)
-	expect("one ahead", map[Row]int64{at(20): 6})
+	wantFlushed("one ahead", map[Row]int64{at(20): 6})
 	tab.Take(l, 7, 29*second, 1)
 	tab.Take(l, 7, 30*second, 2)
-	expect("caught up", map[Row]int64{at(20): 1, at(30): 2})
+	wantFlushed("caught up", map[Row]int64{at(20): 1, at(30): 2})
 	if got := tab.Peek(l, 7, 30*second, 0).Remaining; got != 100-4-7 {
 		t.Errorf("%d remain, want %d", got, 100-4-7)
 	}
-	// A refund that falls behind the state, because a peer is ahead, is told as well.
+	// A refund of the previous window is also flushed if a peer has moved the key one window ahead.
 	tab.Charge(l, 7, 39*second, Row{1, 40 * second, 10 * second}, 0)
 	if got := tab.Refund(l, 7, 39*second, 9, at(20)); got != 7 {
 		t.Errorf("refunded %d of the window before, want 7", got)
 	}
-	expect("behind", map[Row]int64{at(20): -7})
+	wantFlushed("behind", map[Row]int64{at(20): -7})
 }
 
-// TestRemainingNeverRises: within a fixed window remaining only falls, unless
-// events are given back; it stays between 0 and the limit.
+// Within a fixed window and without refunds, Remaining only falls, and stays between 0 and the
+// limit.
 func TestRemainingNeverRises(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "x", fixed(10, minute))
@@ -237,7 +235,7 @@ func TestRemainingNeverRises(t *testing.T) {
 			got = tab.Peek(l, 7, i*second, 0).Remaining
 		}
 		if got > last || got < 0 {
-			t.Fatalf("second %d: %d remain after %d", i, got, last)
+			t.Fatalf("second %d: %d remain, want 0 to %d", i, got, last)
 		}
 		last = got
 	}
@@ -246,9 +244,9 @@ func TestRemainingNeverRises(t *testing.T) {
 	}
 }
 
-// TestShortWindowsAreDropped: what could not be told for two windows is of no use to
-// anybody.
-func TestShortWindowsAreDropped(t *testing.T) {
+// A delta that is still unsent after two windows no longer counts on any node, so it is not
+// flushed.
+func TestDeltasTwoWindowsOldAreDropped(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", fixed(10, second/1000))
 	for i := range int64(5) {
@@ -256,10 +254,12 @@ func TestShortWindowsAreDropped(t *testing.T) {
 	}
 	want := map[Row]int64{{0, 3 * second / 1000, second / 1000}: 2, {0, 4 * second / 1000, second / 1000}: 2}
 	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
-		t.Errorf("told %v, want %v", got, want)
+		t.Errorf("flushed %v, want %v", got, want)
 	}
 }
 
+// A version's cached frame is correct however cluster time moves. Fixed and calendar windows count
+// as fixed.
 func TestFramesAreKept(t *testing.T) {
 	v := newVersion(fixed(1, minute), 0, false)
 	for _, wall := range []int64{0, 59 * second, 60 * second, 59 * second, 61 * second, -1, 3 * hour, 60 * second} {
@@ -268,9 +268,9 @@ func TestFramesAreKept(t *testing.T) {
 		}
 	}
 	if newVersion(sliding(1, minute), 0, false).fixed || !v.fixed {
-		t.Error("what is fixed is taken for sliding, or the other way round")
+		t.Error("version.fixed is wrong, want true for a fixed window and false for a sliding one")
 	}
 	if day := newVersion(Def{Kind: Window, Window: window.NewCalendar(1, window.Day, nil)}, 0, false); !day.fixed {
-		t.Error("a calendar's window is taken for sliding")
+		t.Error("version.fixed is false for a calendar window, want true")
 	}
 }
