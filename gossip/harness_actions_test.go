@@ -3,14 +3,14 @@ package gossip
 import "fmt"
 
 // spendSome is a definition, a record, or a drain of buckets and windows.
-func (r *run) spendSome() {
-	n := r.any()
+func (r *randomRun) logRandomUpdate() {
+	n := r.randomNode()
 	if r.rand.IntN(10) == 0 {
 		n.define(Definition{ID: r.rand.Uint64N(3), Name: "limit", Text: fmt.Sprint(r.rand.IntN(9))})
 		return
 	}
 	if r.rand.IntN(4) == 0 {
-		r.putSome(n)
+		r.putRandomRecord(n)
 		return
 	}
 	var entries []Entry
@@ -33,7 +33,7 @@ func (r *run) spendSome() {
 }
 
 // putSome is a ban or the end of one, or a hold opened or settled, by anyone.
-func (r *run) putSome(n *node) {
+func (r *randomRun) putRandomRecord(n *node) {
 	until := n.time() + r.rand.Int64N(3000*ms)
 	if r.rand.IntN(2) == 0 {
 		until = n.time() + 1e12

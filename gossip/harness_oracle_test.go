@@ -18,21 +18,21 @@ func (n *node) put(r Record) bool {
 		if !there || got.Writer != n.id || known && !got.NewerThan(&old) {
 			n.w.t.Fatalf("%s put %+v and has %+v, %v", n.name, r, got, there)
 		}
-		n.knows[r.Key()] = got
+		n.newestRecords[r.Key()] = got
 		got.Until, got.life = got.Until-n.clock, got.life-n.clock
 		if got.Per == 0 {
 			got.Start -= n.clock
 		}
 		n.w.puts[versionOf(&got)] = got
 	}
-	n.record(nil)
+	n.trackLogged(nil)
 	n.collect()
 	return ok
 }
 
 // auditNews checks a received record. It must be newer than this node's version, and equal to what its
 // writer put, except that its times may be later.
-func (n *node) auditNews(news RecordNews) {
+func (n *node) auditRecordUpdate(news RecordNews) {
 	n.w.t.Helper()
 	fail := func(why string) {
 		n.w.t.Helper()
@@ -57,7 +57,7 @@ func (n *node) auditNews(news RecordNews) {
 	if r.Until, r.life = truth.Until, truth.life; late < 0 || r != truth {
 		fail("other than it was put")
 	}
-	had, known := n.knows[r.Key()]
+	had, known := n.newestRecords[r.Key()]
 	if known && had.life+n.cfg.PartitionMemory > n.time() && !news.Known {
 		fail("taken for unknown")
 	}
@@ -65,5 +65,5 @@ func (n *node) auditNews(news RecordNews) {
 	if news.Known && (news.Old != had || !news.New.NewerThan(&news.Old)) {
 		fail("that is older or of another")
 	}
-	n.knows[r.Key()] = news.New
+	n.newestRecords[r.Key()] = news.New
 }

@@ -11,13 +11,13 @@ func (n *node) runRepair() (next int64) {
 	next = n.Repair(n.time(), n)
 	for id, before := range n.beforeCopy {
 		origin := n.w.node(id)
-		h := n.heardOf(origin)
+		h := n.appliedLogOf(origin)
 		for c, now := range n.vectorOf(origin) {
 			if now.N <= before[c].N {
 				continue
 			}
 			h.high[c] = max(h.high[c], now.N)
-			for k, v := range sumOf(origin.told[before[c].N:now.N]) {
+			for k, v := range sumOf(origin.logged[before[c].N:now.N]) {
 				if ChunkOf(k.hash) == c {
 					h.sums[k] += v
 				}
@@ -32,7 +32,7 @@ func (n *node) runRepair() (next int64) {
 func (w *world) resumeRepair() {
 	w.t.Helper()
 	w.skipRepair = false
-	w.pass(2 * lastResortDelay)
+	w.runFor(2 * lastResortDelay)
 }
 
 // Summarize implements [Replica]. The summary is empty, so every snapshot has all keys.
@@ -69,7 +69,7 @@ func (n *node) Reconcile(_ int64, c *Comparison) (outcome Outcome, err error) {
 		default:
 			outcome.Behind++
 			if c.Whole {
-				n.given[hash] += v
+				n.snapshotCounts[hash] += v
 				c.Corrected(hash, r)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // wide spends on a key of every eighth chunk.
-func (n *node) wide(amount int64) {
+func (n *node) consumeOnEightKeys(amount int64) {
 	var entries []Entry
 	for c := 0; c < Chunks; c += 8 {
 		first, _ := Range(c, c+1)
@@ -20,36 +20,36 @@ func (n *node) wide(amount int64) {
 
 // cluster returns ready nodes whose usage has been replicated. Each sends a joining node eight chunks at a
 // time.
-func cluster(w *world, nodes int, change ...func(*Config)) (all []*node) {
-	w.auto = true
+func newCluster(w *world, nodes int, change ...func(*Config)) (all []*node) {
+	w.autoRedial = true
 	for i := range nodes {
-		all = append(all, w.born(string(rune('a'+i)), append(change, joins(i == 0))...))
-		all[i].most = 8
+		all = append(all, w.addNode(string(rune('a'+i)), append(change, joins(i == 0))...))
+		all[i].chunksPerResponse = 8
 	}
-	meeting(all...)
-	w.pass(3000 * ms)
+	connect(all...)
+	w.runFor(3000 * ms)
 	for i, n := range all {
-		n.wide(int64(i) + 1)
+		n.consumeOnEightKeys(int64(i) + 1)
 	}
-	w.pass(1000 * ms)
+	w.runFor(1000 * ms)
 	return all
 }
 
 // loaded advances time by 1 ms until n has the given number of chunks, or is ready.
-func (w *world) loaded(n *node, chunks int, each func()) {
+func (w *world) runUntilChunks(n *node, chunks int, each func()) {
 	w.t.Helper()
 	for range 20_000 {
 		if !n.Joining() || n.Loaded() >= chunks {
 			return
 		}
 		each()
-		w.pass(ms)
+		w.runFor(ms)
 	}
 	w.t.Fatalf("%s has %d chunks of %d", n.name, n.Loaded(), chunks)
 }
 
 // same checks that all have the same of each key, and that this is what was spent.
-func (w *world) same(want int64, nodes ...*node) {
+func (w *world) checkConverged(want int64, nodes ...*node) {
 	w.t.Helper()
 	for _, n := range nodes {
 		counts, first := n.counts(), nodes[0].counts()
@@ -81,7 +81,7 @@ func (n *node) donors() (donors []uint64) {
 }
 
 // all returns the sequence numbers from which each origin retains its log for the joining node.
-func (n *node) all() (numbers []originSeq) {
+func (n *node) retainedNumbers() (numbers []originSeq) {
 	for _, origin := range n.origins() {
 		numbers = append(numbers, originSeq{origin, seqNum{seqKnown, n.sources[origin].retainedFrom}, 0})
 	}
@@ -95,28 +95,28 @@ func TestDonorDiesHalfWay(t *testing.T) {
 	for _, told := range []bool{true, false} {
 		for at := 8; at < Chunks; at += 8 {
 			w := newWorld(t)
-			all := cluster(w, 3)
-			n := w.born("n", joins(false))
+			all := newCluster(w, 3)
+			n := w.addNode("n", joins(false))
 			total := int64(8 * (1 + 2 + 3))
-			meeting(append(all, n)...)
-			w.loaded(n, at, func() {
-				n.wide(1000)
+			connect(append(all, n)...)
+			w.runUntilChunks(n, at, func() {
+				n.consumeOnEightKeys(1000)
 				total += 8 * 1000
 			})
 			donor := n.donorOf(all)
 			w.crash(donor)
 			all = slices.DeleteFunc(all, func(m *node) bool { return m == donor })
 			if told {
-				n.closed(donor)
-				n.down(donor)
+				n.closeStream(donor)
+				n.markDead(donor)
 			}
 			step := 0
-			w.loaded(n, Chunks, func() {
+			w.runUntilChunks(n, Chunks, func() {
 				if step++; step > 20 && step%100 > 0 {
 					return
 				}
 				for i, m := range append(all, n) {
-					m.wide(10 << i)
+					m.consumeOnEightKeys(10 << i)
 					total += 8 * 10 << i
 				}
 			})
@@ -130,11 +130,11 @@ func TestDonorDiesHalfWay(t *testing.T) {
 				t.Error("all chunks have one number of a log: nothing was tried")
 			}
 			for _, m := range append(all, n) {
-				m.closed(donor)
-				m.down(donor)
+				m.closeStream(donor)
+				m.markDead(donor)
 			}
-			w.pass(5000 * ms)
-			w.same(total, append(all, n)...)
+			w.runFor(5000 * ms)
+			w.checkConverged(total, append(all, n)...)
 		}
 	}
 }
@@ -143,16 +143,16 @@ func TestDonorDiesHalfWay(t *testing.T) {
 // therefore gone.
 func TestDonorSaysGoodbyeAndNonsense(t *testing.T) {
 	w := newWorld(t)
-	all := cluster(w, 2)
-	n := w.born("n", joins(false))
-	meeting(append(all, n)...)
-	w.loaded(n, 8, func() {})
+	all := newCluster(w, 2)
+	n := w.addNode("n", joins(false))
+	connect(append(all, n)...)
+	w.runUntilChunks(n, 8, func() {})
 	donor := n.donorOf(all)
 	s := n.sources[donor.id]
 	h := header{kindChunk, donor.id, n.id, s.session, s.nonce}
 	for _, frame := range [][]byte{
 		encodeFrame(header{kindGoodbye, donor.id, n.id, 0, 0}, nil),
-		encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.all()}, []byte{0xc0}),
+		encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, []byte{0xc0}),
 	} {
 		_ = n.Receive(w.now, donor.id, frame)
 	}
@@ -160,9 +160,9 @@ func TestDonorSaysGoodbyeAndNonsense(t *testing.T) {
 	if n.donorOf(all) == donor {
 		t.Error("it is still asked")
 	}
-	w.loaded(n, Chunks, func() {})
-	w.pass(1000 * ms)
-	w.same(8*3, append(all, n)...)
+	w.runUntilChunks(n, Chunks, func() {})
+	w.runFor(1000 * ms)
+	w.checkConverged(8*3, append(all, n)...)
 }
 
 // If a donor's response is invalid or too large, the joining node tries another donor instead of
@@ -170,23 +170,23 @@ func TestDonorSaysGoodbyeAndNonsense(t *testing.T) {
 func TestDonorGivesTooMuch(t *testing.T) {
 	for name, answer := range map[string]func(*node, header) []byte{
 		"nonsense": func(n *node, h header) []byte {
-			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.all()}, []byte{0xc0})
+			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, []byte{0xc0})
 		},
 		"a key of another chunk": func(n *node, h header) []byte {
 			body := encodeRows(0, nil, []Row{{Limit: 1, Hash: 1}}, nil, 1000)[0]
-			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.all()}, body)
+			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, body)
 		},
 		"without end": func(n *node, h header) []byte {
 			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Part: len(n.join.transfer.bodies), Parts: 1 << 20}, make([]byte, 1<<20))
 		},
 	} {
 		w := newWorld(t)
-		all := cluster(w, 2)
-		n := w.born("n", joins(false))
-		meeting(append(all, n)...)
-		w.loaded(n, 8, func() {})
+		all := newCluster(w, 2)
+		n := w.addNode("n", joins(false))
+		connect(append(all, n)...)
+		w.runUntilChunks(n, 8, func() {})
 		donor := n.donorOf(all)
-		w.take(kind(donor, kindChunk))
+		w.intercept(sentBy(donor, kindChunk))
 		s, charges := n.sources[donor.id], len(n.chunks)
 		h := header{kindChunk, donor.id, n.id, s.session, s.nonce}
 		var err error
@@ -197,31 +197,31 @@ func TestDonorGivesTooMuch(t *testing.T) {
 		if err == nil || len(n.chunks) > charges {
 			t.Errorf("%s: got error %v, %d chunks merged", name, err, len(n.chunks)-charges)
 		}
-		w.loaded(n, Chunks, func() {
+		w.runUntilChunks(n, Chunks, func() {
 			_ = n.Receive(w.now, donor.id, answer(n, h)) // it goes on
 			n.collect()
 		})
 		if got := n.donors(); len(got) != 2 || n.missing > 0 {
 			t.Errorf("%s: got donors %v, %d chunks missing", name, got, n.missing)
 		}
-		w.pass(1000 * ms)
-		w.same(8*3, append(all, n)...)
+		w.runFor(1000 * ms)
+		w.checkConverged(8*3, append(all, n)...)
 	}
 }
 
 // Parts of an answer get lost, come twice and out of order: each counts once.
 func TestPartsOfAnAnswer(t *testing.T) {
 	for seed := range testkit.Seeds(t, testkit.Size(8, 40, 40)) {
-		w := newWorldOf(t, seed)
-		all := cluster(w, 2, func(c *Config) { c.MaxFrame, c.Window = 100, 2 })
+		w := newSeededWorld(t, seed)
+		all := newCluster(w, 2, func(c *Config) { c.MaxFrame, c.Window = 100, 2 })
 		var entries []Entry
 		for i := range 60 {
 			entries = append(entries, Entry{Limit: 1, Hash: uint64(i) << 53, N: 1, Start: w.now})
 		}
 		all[0].append(entries)
-		w.pass(1000 * ms)
-		n := w.born("n", joins(false))
-		meeting(append(all, n)...)
+		w.runFor(1000 * ms)
+		n := w.addNode("n", joins(false))
+		connect(append(all, n)...)
 		for range 4000 {
 			if !n.Joining() {
 				break
@@ -229,7 +229,7 @@ func TestPartsOfAnAnswer(t *testing.T) {
 			for _, m := range w.nodes() {
 				m.tick()
 			}
-			due := w.takeAll()
+			due := w.interceptAll()
 			w.rand.Shuffle(len(due), func(i, j int) {
 				if w.rand.IntN(3) == 0 {
 					due[i], due[j] = due[j], due[i]
@@ -238,12 +238,12 @@ func TestPartsOfAnAnswer(t *testing.T) {
 			w.now += ms
 			for _, p := range due {
 				for range []int{1, 1, 1, 0, 2}[w.rand.IntN(5)] {
-					w.hand(p)
+					w.deliver(p)
 				}
 			}
 		}
-		w.pass(3000 * ms)
-		w.same(8*3+60, append(all, n)...)
+		w.runFor(3000 * ms)
+		w.checkConverged(8*3+60, append(all, n)...)
 		if n.missing > 0 {
 			t.Errorf("seed %d: %d chunks missing", seed, n.missing)
 		}
@@ -256,14 +256,14 @@ func TestJoinDeadline(t *testing.T) {
 	for _, chunks := range []int{0, 8, 32} {
 		w := newWorld(t)
 		w.skipRepair = true
-		all := cluster(w, 3)
-		n := w.born("n", joins(false), func(c *Config) { c.JoinTimeout = 4000 * ms })
-		meeting(append(all, n)...)
-		w.loaded(n, chunks, func() {})
+		all := newCluster(w, 3)
+		n := w.addNode("n", joins(false), func(c *Config) { c.JoinTimeout = 4000 * ms })
+		connect(append(all, n)...)
+		w.runUntilChunks(n, chunks, func() {})
 		began := w.now
 		for range 5000 {
-			w.take(func(p packet) bool { return p.frame().header.kind == kindChunk })
-			w.pass(ms)
+			w.intercept(func(p packet) bool { return p.frame().header.kind == kindChunk })
+			w.runFor(ms)
 		}
 		if n.Joining() || n.Missing() != Chunks-chunks || w.now-began < 4000*ms {
 			t.Errorf("got joining %v, %d chunks missing, want %d", n.Joining(), n.Missing(), Chunks-chunks)
@@ -276,9 +276,9 @@ func TestJoinDeadline(t *testing.T) {
 			t.Errorf("has %d, want %d to %d", before, want, 8*6)
 		}
 		for _, m := range append(all, n) {
-			m.wide(100)
+			m.consumeOnEightKeys(100)
 		}
-		w.pass(2000 * ms)
+		w.runFor(2000 * ms)
 		if got := n.sum() - before; got != 4*8*100 {
 			t.Errorf("heard %d since, want %d", got, 4*8*100)
 		}

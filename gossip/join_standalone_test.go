@@ -3,28 +3,28 @@ package gossip
 import "testing"
 
 // lone is a node that was told of nobody, and has spent something long ago.
-func lone(w *world, name string, amounts ...int64) *node {
-	n := w.born(name, joins(true))
+func addStandalone(w *world, name string, amounts ...int64) *node {
+	n := w.addNode(name, joins(true))
 	for _, v := range amounts {
-		n.spend(v)
-		w.skip(10 * ms)
+		n.consume(v)
+		w.advanceClock(10 * ms)
 	}
 	return n
 }
 
 // old is two nodes that have known each other for so long that their logs are empty.
-func old(w *world) (a, b *node) {
-	a, b = w.born("a", joins(true)), w.born("b", joins(false))
-	meeting(a, b)
-	w.pass(2000 * ms)
-	a.spend(10)
-	b.spend(20)
-	w.pass(2000 * ms)
+func addEstablishedPair(w *world) (a, b *node) {
+	a, b = w.addNode("a", joins(true)), w.addNode("b", joins(false))
+	connect(a, b)
+	w.runFor(2000 * ms)
+	a.consume(10)
+	b.consume(20)
+	w.runFor(2000 * ms)
 	return a, b
 }
 
 // agree checks that all are ready, have all of key 0, and have lost nothing.
-func (w *world) agree(want int64, nodes ...*node) {
+func (w *world) checkCount(want int64, nodes ...*node) {
 	w.t.Helper()
 	for _, n := range nodes {
 		if got := n.count(); got != want || n.Joining() || n.Lost() > 0 || !n.Quiet() || !n.Heard() {
@@ -37,16 +37,16 @@ func (w *world) agree(want int64, nodes ...*node) {
 // what it has spent is known there; at once: it does not wait until streams time out.
 func TestLoneNodeJoins(t *testing.T) {
 	w := newWorld(t)
-	w.auto = true
-	l := lone(w, "l", 1, 2)
-	a, b := old(w)
-	meeting(l, a, b)
-	w.pass(100 * ms)
+	w.autoRedial = true
+	l := addStandalone(w, "l", 1, 2)
+	a, b := addEstablishedPair(w)
+	connect(l, a, b)
+	w.runFor(100 * ms)
 	if l.Joining() || l.missing > 0 {
 		t.Errorf("after 100 ms: joining %v, %d chunks missing", l.Joining(), l.missing)
 	}
-	w.pass(3000 * ms)
-	w.agree(33, l, a, b)
+	w.runFor(3000 * ms)
+	w.checkCount(33, l, a, b)
 	for _, n := range []*node{a, b} {
 		if len(n.chunks) > 0 && n == a {
 			t.Errorf("%s has turned newcomer", n.name)
@@ -58,26 +58,26 @@ func TestLoneNodeJoins(t *testing.T) {
 // streams to time out.
 func TestNewcomerIsHeldForAtOnce(t *testing.T) {
 	w := newWorld(t)
-	w.auto = true
-	l := lone(w, "l", 1, 2)
-	a, n := w.born("a", joins(true)), w.born("n", joins(false))
-	a.most = 1
-	a.spend(10)
-	meeting(a, n)
-	w.pass(20 * ms)
-	n.up(l)
-	l.up(n)
-	n.open(l)
-	l.open(n)
+	w.autoRedial = true
+	l := addStandalone(w, "l", 1, 2)
+	a, n := w.addNode("a", joins(true)), w.addNode("n", joins(false))
+	a.chunksPerResponse = 1
+	a.consume(10)
+	connect(a, n)
+	w.runFor(20 * ms)
+	n.markAlive(l)
+	l.markAlive(n)
+	n.openStream(l)
+	l.openStream(n)
 	for range 500 {
-		if w.pass(ms); !n.Joining() {
+		if w.runFor(ms); !n.Joining() {
 			break
 		}
 	}
 	w.crash(a)
-	n.down(a)
-	w.pass(300 * ms)
-	w.agree(13, l, n)
+	n.markDead(a)
+	w.runFor(300 * ms)
+	w.checkCount(13, l, n)
 	if len(l.chunks) == 0 {
 		t.Error("the lone node has not joined")
 	}
@@ -87,18 +87,18 @@ func TestNewcomerIsHeldForAtOnce(t *testing.T) {
 // formed apart exchange what their logs hold, and nothing is doubled.
 func TestLoneNodeThatToldSomebody(t *testing.T) {
 	w := newWorld(t)
-	w.auto = true
-	l := lone(w, "l", 1, 2)
-	m := w.born("m", joins(false))
-	meeting(l, m)
-	w.pass(3000 * ms)
-	w.agree(3, l, m)
-	a, b := old(w)
+	w.autoRedial = true
+	l := addStandalone(w, "l", 1, 2)
+	m := w.addNode("m", joins(false))
+	connect(l, m)
+	w.runFor(3000 * ms)
+	w.checkCount(3, l, m)
+	a, b := addEstablishedPair(w)
 	chunks := len(m.chunks)
-	meeting(l, m, a, b)
-	l.spend(100)
-	b.spend(200)
-	w.pass(5000 * ms)
+	connect(l, m, a, b)
+	l.consume(100)
+	b.consume(200)
+	w.runFor(5000 * ms)
 	for _, n := range w.nodes() {
 		if got := n.count(); got < 300 || got > 333 || n.Joining() || !n.Quiet() {
 			t.Errorf("%s has %d, joining %v, quiet %v", n.name, got, n.Joining(), n.Quiet())
@@ -114,15 +114,15 @@ func TestLoneNodeThatToldSomebody(t *testing.T) {
 func TestTwoLoneNodesMeet(t *testing.T) {
 	for delay := range int64(30) {
 		w := newWorld(t)
-		w.auto = true
-		a, b := lone(w, "a", 1), lone(w, "b", 10)
-		a.up(b)
-		a.open(b)
-		w.pass(delay * ms / 2)
-		b.up(a)
-		b.open(a)
-		w.pass(4000 * ms)
-		w.agree(11, a, b)
+		w.autoRedial = true
+		a, b := addStandalone(w, "a", 1), addStandalone(w, "b", 10)
+		a.markAlive(b)
+		a.openStream(b)
+		w.runFor(delay * ms / 2)
+		b.markAlive(a)
+		b.openStream(a)
+		w.runFor(4000 * ms)
+		w.checkCount(11, a, b)
 	}
 }
 
@@ -132,18 +132,18 @@ func TestTwoLoneNodesMeet(t *testing.T) {
 func TestLoneNodeMetThroughANewcomer(t *testing.T) {
 	for late := range int64(40) {
 		w := newWorld(t)
-		w.auto = true
-		l := lone(w, "l", 1, 2)
-		a, b := old(w)
-		n := w.born("n", joins(false))
-		meeting(n, a, b)
-		n.up(l)
-		l.up(n)
-		n.open(l)
-		l.open(n)
-		w.pass(late * 20 * ms)
-		meeting(l, n, a, b)
-		w.pass(6000 * ms)
-		w.agree(33, l, a, b, n)
+		w.autoRedial = true
+		l := addStandalone(w, "l", 1, 2)
+		a, b := addEstablishedPair(w)
+		n := w.addNode("n", joins(false))
+		connect(n, a, b)
+		n.markAlive(l)
+		l.markAlive(n)
+		n.openStream(l)
+		l.openStream(n)
+		w.runFor(late * 20 * ms)
+		connect(l, n, a, b)
+		w.runFor(6000 * ms)
+		w.checkCount(33, l, a, b, n)
 	}
 }

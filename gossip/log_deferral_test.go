@@ -9,18 +9,18 @@ import (
 // window, because the flushes behind the window coalesce.
 func TestRepeatedKeysCoalesceForSlowPeer(t *testing.T) {
 	const window, perBatch = 4, 10 * ms
-	w, a, b := pair(t, func(c *Config) { c.Window = window })
+	w, a, b := newPair(t, func(c *Config) { c.Window = window })
 	var queue []packet
 	for range 40 {
 		for range 2 {
-			w.skip(perBatch / 2)
-			a.append(typical(minDeferred, w.now))
+			w.advanceClock(perBatch / 2)
+			a.append(typicalEntries(minDeferred, w.now))
 			a.tick()
 		}
-		queue = append(queue, w.take(kind(a, kindBatch))...)
-		w.hand(queue[0])
+		queue = append(queue, w.intercept(sentBy(a, kindBatch))...)
+		w.deliver(queue[0])
 		queue = queue[1:]
-		w.handAll(w.takeAll())
+		w.deliverAll(w.interceptAll())
 	}
 	if got, want := b.Links(w.now)[0].LagMax, int64((window+2)*perBatch); got > want {
 		t.Errorf("worst lag %d ms, want at most %d ms", got/ms, want/ms)
@@ -30,16 +30,16 @@ func TestRepeatedKeysCoalesceForSlowPeer(t *testing.T) {
 // A log that fits in MaxBytes once it is merged costs no peer its cursor.
 func TestFullLogMergesBeforeShedding(t *testing.T) {
 	const keys, flushes = 12 * minDeferred, 5
-	w, a, b := pair(t, func(c *Config) { c.MaxBytes = 64 * keys })
-	a.closed(b)
+	w, a, b := newPair(t, func(c *Config) { c.MaxBytes = 64 * keys })
+	a.closeStream(b)
 	for range flushes {
-		w.skip(100 * ms)
-		for rest := typical(keys, w.now); len(rest) > 0; rest = rest[minDeferred:] {
+		w.advanceClock(100 * ms)
+		for rest := typicalEntries(keys, w.now); len(rest) > 0; rest = rest[minDeferred:] {
 			a.append(rest[:minDeferred])
 		}
 	}
-	a.open(b)
-	if w.pass(100 * ms); b.Lost() != 0 || !a.Quiet() {
+	a.openStream(b)
+	if w.runFor(100 * ms); b.Lost() != 0 || !a.Quiet() {
 		t.Errorf("lost %d log records, want all delivered", b.Lost())
 	}
 }
@@ -49,10 +49,10 @@ func TestFullLogMergesBeforeShedding(t *testing.T) {
 func TestHoldsFoldBesidePackedSegments(t *testing.T) {
 	const holds, cost, perFlush = 2 * foldAfter, 7, 8
 	for _, keys := range []int{minPacked, minDeferred} {
-		w, a, b := pair(t, func(c *Config) { c.KeepSettled = 1 })
-		a.closed(b)
-		w.skip(5000 * ms)
-		entries := typical(2*keys, w.now)
+		w, a, b := newPair(t, func(c *Config) { c.KeepSettled = 1 })
+		a.closeStream(b)
+		w.advanceClock(5000 * ms)
+		entries := typicalEntries(2*keys, w.now)
 		want := map[windowKey]int64{keyOf(entries[0]): holds * cost}
 		for i := range holds {
 			if i%perFlush == 0 {
@@ -62,13 +62,13 @@ func TestHoldsFoldBesidePackedSegments(t *testing.T) {
 					want[keyOf(e)] += e.N
 				}
 			}
-			h := a.holding(uint64(i+1)<<SerialShift, 60_000*ms)
+			h := a.newHold(uint64(i+1)<<SerialShift, 60_000*ms)
 			h.Limit, h.Hash = entries[0].Limit, entries[0].Hash
 			a.put(h)
 			h.Open, h.N = false, cost
 			a.put(h)
 		}
-		w.skip(1000 * ms)
+		w.advanceClock(1000 * ms)
 		if folded := len(a.Retire(w.now)); folded != holds-foldAfter-1 {
 			t.Fatalf("%d keys: folded %d holds, want %d", keys, folded, holds-foldAfter-1)
 		}
@@ -86,14 +86,14 @@ func TestHoldsFoldBesidePackedSegments(t *testing.T) {
 		}
 		a.Open(w.now, b.id)
 		for range 20 {
-			w.skip(10 * ms)
+			w.advanceClock(10 * ms)
 			deliver(a, b)
 			deliver(b, a)
 		}
 		for _, r := range b.Records(RecordHold) {
-			want[about(r.Limit, r.Hash)] -= r.N
+			want[bucketKey(r.Limit, r.Hash)] -= r.N
 		}
-		if missing := w.counting(want); len(missing) > 0 {
+		if missing := w.dropZeroAndExpired(want); len(missing) > 0 {
 			t.Errorf("%d keys: events sent minus events received: %v", keys, missing)
 		}
 	}
@@ -102,17 +102,17 @@ func TestHoldsFoldBesidePackedSegments(t *testing.T) {
 // Merging all retained segments in one step would block the node for about a second.
 func TestLatePeerDoesNotUnpackRetainedLog(t *testing.T) {
 	const keys = 4 * minDeferred
-	w, a, _ := pair(t)
+	w, a, _ := newPair(t)
 	a.inGrace, a.logComplete = true, true
-	for entries := range slices.Chunk(typical(keys, w.now), minDeferred) {
+	for entries := range slices.Chunk(typicalEntries(keys, w.now), minDeferred) {
 		a.append(entries)
-		w.pass(2 * mergeDelay)
+		w.runFor(2 * mergeDelay)
 	}
 	_, before := a.Size()
-	late := w.born("late")
-	meeting(a, late)
-	w.pass(100 * ms)
-	if _, after := a.Size(); after != before || len(late.charges) != keys {
-		t.Errorf("the log has %d bytes and the peer applied %d deltas, want %d and %d", after, len(late.charges), before, keys)
+	late := w.addNode("late")
+	connect(a, late)
+	w.runFor(100 * ms)
+	if _, after := a.Size(); after != before || len(late.deltas) != keys {
+		t.Errorf("the log has %d bytes and the peer applied %d deltas, want %d and %d", after, len(late.deltas), before, keys)
 	}
 }

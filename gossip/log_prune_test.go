@@ -101,21 +101,21 @@ func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
 
 // A peer that crashes in the middle of a batch leaves only its sequence numbers.
 func TestSilentOriginKeepsNoBuffers(t *testing.T) {
-	w, a, b := pair(t, lasting(24*hour))
+	w, a, b := newPair(t, withMemory(24*hour))
 	a.define(Definition{ID: 1, Name: "limit", Text: "1/s"})
-	w.settle()
+	w.runUntilIdle()
 	s := b.sources[a.id]
 	s.parts = reassembly{from: 1, to: 2, total: 2, bodies: [][]byte{make([]byte, 1024)}, bytes: 1024}
-	b.down(a)
-	w.skip(hour)
+	b.markDead(a)
+	w.advanceClock(hour)
 	b.tick()
 	if len(s.parts.bodies) > 0 || len(s.announced) > 0 {
 		t.Errorf("kept %d parts and %d definitions", len(s.parts.bodies), len(s.announced))
 	}
-	b.up(a)
-	a.open(b)
-	a.spend(1)
-	w.settle()
+	b.markAlive(a)
+	a.openStream(b)
+	a.consume(1)
+	w.runUntilIdle()
 	if n, _ := b.Number(a.id); n != 2 || b.Lost() != 0 || len(s.announced) != 1 {
 		t.Errorf("after its return: number %d, lost %d, %d definitions; want 2, 0, 1", n, b.Lost(), len(s.announced))
 	}

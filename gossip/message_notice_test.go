@@ -14,22 +14,22 @@ func TestNoticeFollowsTheLogAndArrivesOnce(t *testing.T) {
 		"none": func(*world, *node, *node) {},
 		"notice lost": func(w *world, a, b *node) {
 			a.notify(b, "second")
-			w.takeAll()
+			w.interceptAll()
 			b.sources[a.id].pendingNotice = notice{}
 		},
-		"ack lost":      func(w *world, a, b *node) { a.tick(); w.handAll(w.takeAll()); w.takeAll() },
-		"stream broken": func(w *world, a, b *node) { a.closed(b); a.open(b) },
-		"log overflow":  func(w *world, a, b *node) { a.cfg.MaxBytes = 1; a.spend(1); a.open(b) },
+		"ack lost":      func(w *world, a, b *node) { a.tick(); w.deliverAll(w.interceptAll()); w.interceptAll() },
+		"stream broken": func(w *world, a, b *node) { a.closeStream(b); a.openStream(b) },
+		"log overflow":  func(w *world, a, b *node) { a.cfg.MaxBytes = 1; a.consume(1); a.openStream(b) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, a, b := pair(t, withNotices)
-			b.open(a)
-			w.settle()
-			a.spend(3)
+			w, a, b := newPair(t, withNotices)
+			b.openStream(a)
+			w.runUntilIdle()
+			a.consume(3)
 			a.notify(b, "first")
-			first := w.takeAll()
+			first := w.interceptAll()
 			a.notify(b, "second")
-			w.handAll(append(w.takeAll(), first...))
+			w.deliverAll(append(w.interceptAll(), first...))
 			if len(b.notices) != 0 {
 				t.Fatal("the notice overtook the log")
 			}
@@ -37,8 +37,8 @@ func TestNoticeFollowsTheLogAndArrivesOnce(t *testing.T) {
 			if a.Quiet() {
 				t.Error("quiet before the acknowledgement")
 			}
-			w.pass(1000 * ms)
-			w.handAll(first)
+			w.runFor(1000 * ms)
+			w.deliverAll(first)
 			if len(b.notices) != 1 || string(b.notices[0].Data) != "second" || !a.Quiet() {
 				t.Errorf("got notices %v and quiet %t, want only the second, acknowledged", b.notices, a.Quiet())
 			}
@@ -48,9 +48,9 @@ func TestNoticeFollowsTheLogAndArrivesOnce(t *testing.T) {
 
 func TestOlderPeerIsNeitherNotifiedNorAwaited(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.born("a", withNotices), w.born("b")
-	w.meet()
-	w.settle()
+	a, b := w.addNode("a", withNotices), w.addNode("b")
+	w.connectAll()
+	w.runUntilIdle()
 	if a.notify(b, "text"); len(w.wire) != 0 || !a.Quiet() {
 		t.Errorf("sent %d frames, quiet is %t", len(w.wire), a.Quiet())
 	}

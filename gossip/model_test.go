@@ -9,14 +9,14 @@ import (
 )
 
 // weather is what may happen in a random run.
-type weather struct {
-	name    string
-	loss    int // of a hundred frames
-	hostile bool
-	config  func(*Config)
+type faultProfile struct {
+	name           string
+	lossPercent    int // of a hundred frames
+	mayLoseRecords bool
+	config         func(*Config)
 }
 
-var weathers = []weather{
+var faultProfiles = []faultProfile{
 	{"fair", 0, false, func(*Config) {}},
 	{"stormy", 20, false, func(*Config) {}},
 	{"stormy without repair", 20, false, func(c *Config) { c.Repairs = false }},
@@ -31,10 +31,10 @@ var weathers = []weather{
 // nothing is lost. The oracle in world checks each receipt; here the end is checked.
 func TestRandomRuns(t *testing.T) {
 	seeds := testkit.Size(5, 100, 120)
-	for _, kind := range weathers {
+	for _, kind := range faultProfiles {
 		t.Run(kind.name, func(t *testing.T) {
 			for seed := range testkit.Seeds(t, seeds) {
-				if lost := newRun(t, seed, kind).play(); lost > 0 && !kind.hostile {
+				if lost := newRun(t, seed, kind).play(); lost > 0 && !kind.mayLoseRecords {
 					t.Errorf("got %d log records lost, want none", lost)
 				}
 			}
@@ -46,8 +46,8 @@ func TestRandomRuns(t *testing.T) {
 // at a seed that is known to.
 func TestHostileRunsLoseRecords(t *testing.T) {
 	const first, tries = 55, 120
-	for _, kind := range weathers {
-		if !kind.hostile {
+	for _, kind := range faultProfiles {
+		if !kind.mayLoseRecords {
 			continue
 		}
 		t.Run(kind.name, func(t *testing.T) {
@@ -63,13 +63,13 @@ func TestHostileRunsLoseRecords(t *testing.T) {
 }
 
 // play makes random steps, checks the result, and returns how many log records were lost.
-func (r *run) play() (lost uint64) {
+func (r *randomRun) play() (lost uint64) {
 	for range 150 {
 		r.step()
 	}
-	r.calm()
-	r.check()
-	r.agree()
+	r.healNetwork()
+	r.checkDelivery()
+	r.checkRecordsConverge()
 	for _, n := range r.nodes() {
 		lost += n.Lost() - n.lostAtStart
 	}
@@ -78,10 +78,10 @@ func (r *run) play() (lost uint64) {
 
 // A seed gives the same run, to the byte.
 func TestRunsRepeat(t *testing.T) {
-	for seed := range testkit.Seeds(t, len(weathers)) {
+	for seed := range testkit.Seeds(t, len(faultProfiles)) {
 		var sums []uint64
 		for range 2 {
-			r := newRun(t, seed, weathers[seed%uint64(len(weathers))])
+			r := newRun(t, seed, faultProfiles[seed%uint64(len(faultProfiles))])
 			sum := fnv.New64a()
 			for range 150 {
 				r.step()
@@ -97,73 +97,73 @@ func TestRunsRepeat(t *testing.T) {
 	}
 }
 
-type run struct {
+type randomRun struct {
 	*world
-	weather
-	old []packet // delivered, and perhaps once more
+	faultProfile
+	pastFrames []packet // delivered, and perhaps once more
 }
 
-func newRun(t *testing.T, seed uint64, kind weather) *run {
-	r := &run{world: newWorldOf(t, seed), weather: kind}
-	r.auto = true
-	r.over = func(k windowKey) bool { return r.now-k.start > 3*k.per }
+func newRun(t *testing.T, seed uint64, kind faultProfile) *randomRun {
+	r := &randomRun{world: newSeededWorld(t, seed), faultProfile: kind}
+	r.autoRedial = true
+	r.windowExpired = func(k windowKey) bool { return r.now-k.start > 3*k.per }
 	for i := range 2 + r.rand.IntN(3) {
-		r.enter(fmt.Sprint("n", i))
+		r.addSkewedNode(fmt.Sprint("n", i))
 	}
-	r.meet()
+	r.connectAll()
 	return r
 }
 
 // enter gives birth to a node with a clock of its own.
-func (r *run) enter(name string) *node {
-	n := r.born(name, r.config, func(c *Config) { c.Expired = func(e Entry) bool { return e.Per != 0 && r.over(keyOf(e)) } })
+func (r *randomRun) addSkewedNode(name string) *node {
+	n := r.addNode(name, r.config, func(c *Config) { c.Expired = func(e Entry) bool { return e.Per != 0 && r.windowExpired(keyOf(e)) } })
 	n.clock = r.rand.Int64N(1e12)
 	n.cfg.Born += n.clock
 	return n
 }
 
-func (r *run) any() *node { ns := r.nodes(); return ns[r.rand.IntN(len(ns))] }
+func (r *randomRun) randomNode() *node { ns := r.nodes(); return ns[r.rand.IntN(len(ns))] }
 
 // two are two different nodes.
-func (r *run) two() (a, b *node) {
-	for a = r.any(); b == nil || b == a; {
-		b = r.any()
+func (r *randomRun) randomPair() (a, b *node) {
+	for a = r.randomNode(); b == nil || b == a; {
+		b = r.randomNode()
 	}
 	return a, b
 }
 
-func (r *run) step() {
+func (r *randomRun) step() {
 	switch chance := r.rand.IntN(100); {
 	case chance < 30:
-		r.spendSome()
+		r.logRandomUpdate()
 	case chance < 80:
 		for range 1 + r.rand.IntN(4) {
-			r.network()
+			r.deliverRandomFrame()
 		}
 	case chance < 90:
 		r.now += r.rand.Int64N(40 * ms)
 	case chance < 92:
 		r.now += r.rand.Int64N(900 * ms)
 	case chance < 94:
-		a, b := r.two()
-		a.closed(b)
+		a, b := r.randomPair()
+		a.closeStream(b)
 	case chance < 96:
-		a, b := r.two()
-		a.open(b)
+		a, b := r.randomPair()
+		a.openStream(b)
 	case chance < 97:
-		r.misfortune()
-	case r.hostile:
+		r.failRandomNode()
+	case r.mayLoseRecords:
 		r.now += r.rand.Int64N(8000 * ms)
 	}
 	if r.rand.IntN(3) > 0 {
-		r.any().tick()
+		r.randomNode().tick()
 	}
 }
 
 // network does something to one frame.
-func (r *run) network() {
-	if len(r.old) > 0 && r.rand.IntN(20) == 0 {
-		r.hand(r.old[r.rand.IntN(len(r.old))])
+func (r *randomRun) deliverRandomFrame() {
+	if len(r.pastFrames) > 0 && r.rand.IntN(20) == 0 {
+		r.deliver(r.pastFrames[r.rand.IntN(len(r.pastFrames))])
 	}
 	if len(r.wire) == 0 {
 		return
@@ -176,39 +176,39 @@ func (r *run) network() {
 	if r.rand.IntN(10) > 0 {
 		r.wire = append(r.wire[:i:i], r.wire[i+1:]...) // else it stays, and comes again
 	}
-	if len(r.old) < 40 {
-		r.old = append(r.old, p)
+	if len(r.pastFrames) < 40 {
+		r.pastFrames = append(r.pastFrames, p)
 	} else {
-		r.old[r.rand.IntN(len(r.old))] = p
+		r.pastFrames[r.rand.IntN(len(r.pastFrames))] = p
 	}
-	if r.rand.IntN(100) >= r.loss {
-		r.hand(p)
+	if r.rand.IntN(100) >= r.lossPercent {
+		r.deliver(p)
 	}
 }
 
 // misfortune is a false death, or a crash and a new process of that name.
-func (r *run) misfortune() {
-	a, b := r.two()
-	if r.hostile && r.rand.IntN(2) == 0 {
-		a.closed(b)
-		a.down(b)
+func (r *randomRun) failRandomNode() {
+	a, b := r.randomPair()
+	if r.mayLoseRecords && r.rand.IntN(2) == 0 {
+		a.closeStream(b)
+		a.markDead(b)
 		return
 	}
 	r.crash(b)
-	heir := r.enter(b.name)
+	heir := r.addSkewedNode(b.name)
 	for _, n := range r.nodes() {
 		if n != heir {
-			n.closed(b)
-			heir.up(n)
+			n.closeStream(b)
+			heir.markAlive(n)
 			if r.rand.IntN(2) == 0 {
-				n.down(b)
-				n.up(heir)
+				n.markDead(b)
+				n.markAlive(heir)
 			} else {
-				n.up(heir)
-				n.down(b)
+				n.markAlive(heir)
+				n.markDead(b)
 			}
-			n.open(heir)
-			heir.open(n)
+			n.openStream(heir)
+			heir.openStream(n)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 func TestDefinitionsFollowEachStart(t *testing.T) {
 	small := func(c *Config) { c.MaxFrame = 100 }
 	w := newWorld(t)
-	a, b := w.born("a", small), w.born("b", small)
+	a, b := w.addNode("a", small), w.addNode("b", small)
 	var want []Definition
 	for i := range 10 {
 		d := Definition{ID: uint64(10 - i), Name: "limit", Text: "10/s"}
@@ -24,22 +24,22 @@ func TestDefinitionsFollowEachStart(t *testing.T) {
 	if a.Head() != 20 {
 		t.Errorf("got %d drains, want one for each change: 20", a.Head())
 	}
-	w.meet()
+	w.connectAll()
 	for range 2 {
 		b.defs = nil
-		a.closed(b)
-		a.open(b)
-		w.handAll(w.take(kind(a, kindHello)))
-		w.handAll(w.take(kind(b, kindWelcome)))
-		if parts := w.take(kind(a, kindStart)); len(parts) < 3 {
+		a.closeStream(b)
+		a.openStream(b)
+		w.deliverAll(w.intercept(sentBy(a, kindHello)))
+		w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
+		if parts := w.intercept(sentBy(a, kindStart)); len(parts) < 3 {
 			t.Fatalf("got %d parts, want several", len(parts))
 		} else {
-			w.handAll(parts[1:]) // the first is lost
+			w.deliverAll(parts[1:]) // the first is lost
 			if b.Heard() {
 				t.Fatal("half a START opened the session")
 			}
 		}
-		w.pass(500 * ms)
+		w.runFor(500 * ms)
 		last := b.defs[max(0, len(b.defs)-len(want)):]
 		if !a.Quiet() || !slices.Equal(last, want) {
 			t.Errorf("quiet %v, got definitions %v, want %v", a.Quiet(), last, want)
@@ -50,16 +50,16 @@ func TestDefinitionsFollowEachStart(t *testing.T) {
 // A START that arrives once more must not bring back the definitions of its time.
 func TestLateStartKeepsNewerDefinitions(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.born("a"), w.born("b")
+	a, b := w.addNode("a"), w.addNode("b")
 	a.define(Definition{1, "api", "10/s"})
-	w.meet()
-	w.handAll(w.take(kind(a, kindHello)))
-	w.handAll(w.take(kind(b, kindWelcome)))
-	start := w.take(kind(a, kindStart))
-	w.handAll(start)
+	w.connectAll()
+	w.deliverAll(w.intercept(sentBy(a, kindHello)))
+	w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
+	start := w.intercept(sentBy(a, kindStart))
+	w.deliverAll(start)
 	a.define(Definition{1, "api", "20/s"})
-	w.settle()
-	w.handAll(start)
+	w.runUntilIdle()
+	w.deliverAll(start)
 	if got := b.defs[len(b.defs)-1].Text; got != "20/s" {
 		t.Errorf("got %q, want the newest definition", got)
 	}

@@ -11,16 +11,16 @@ import (
 // misses; batches that it may have got cost one more each.
 func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 	for _, inFlight := range []int{0, 3} {
-		w, a, b := pair(t)
+		w, a, b := newPair(t)
 		for range inFlight {
-			w.skip(10 * ms)
-			a.spend(1, 1, 1)
+			w.advanceClock(10 * ms)
+			a.consume(1, 1, 1)
 			a.tick()
 		}
-		a.closed(b)
+		a.closeStream(b)
 		size := 0
 		for i := range 2000 {
-			a.spend(1, int64(i), 1, -1)
+			a.consume(1, int64(i), 1, -1)
 			entries, bytes := a.Size()
 			if want := 3*inFlight + 4; entries > want {
 				t.Fatalf("after %d drains: got %d entries, want %d at most", i, entries, want)
@@ -37,8 +37,8 @@ func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 		if got := a.Links(w.now)[0]; got.Behind != a.Head() || got.Backlog != 3*inFlight+4 {
 			t.Errorf("got behind %d, backlog %d", got.Behind, got.Backlog)
 		}
-		a.open(b)
-		w.pass(20 * ms)
+		a.openStream(b)
+		w.runFor(20 * ms)
 		if entries, _ := a.Size(); entries != 0 || !a.Quiet() {
 			t.Errorf("in flight %d: got %d entries after all is known, quiet %v", inFlight, entries, a.Quiet())
 		}
@@ -49,7 +49,7 @@ func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 // that was busy or unreachable.
 func TestLogHasRoomForEveryKey(t *testing.T) {
 	const keys, drains = 100_000, 20
-	w, a, b := pair(t, func(c *Config) { c.MaxBytes = 128 * keys })
+	w, a, b := newPair(t, func(c *Config) { c.MaxBytes = 128 * keys })
 	for d := range uint64(drains) {
 		entries := make([]Entry, keys/drains)
 		for i := range entries {
@@ -59,21 +59,21 @@ func TestLogHasRoomForEveryKey(t *testing.T) {
 		if d < 3 { // in flight: these stay apart
 			a.tick()
 		}
-		w.skip(ms)
+		w.advanceClock(ms)
 	}
-	a.closed(b)
-	a.open(b)
-	w.pass(500 * ms)
-	if b.Lost() > 0 || len(b.charges) != keys || len(a.notes) > 0 {
-		t.Errorf("the peer has heard of %d keys, want %d; lost %d, notes %v", len(b.charges), keys, b.Lost(), a.notes)
+	a.closeStream(b)
+	a.openStream(b)
+	w.runFor(500 * ms)
+	if b.Lost() > 0 || len(b.deltas) != keys || len(a.notes) > 0 {
+		t.Errorf("the peer has heard of %d keys, want %d; lost %d, notes %v", len(b.deltas), keys, b.Lost(), a.notes)
 	}
 }
 
 // A node that nobody hears keeps nothing.
 func TestLoneNodeKeepsNothing(t *testing.T) {
 	w := newWorld(t)
-	a := w.born("a")
-	a.spend(1, 2, 3)
+	a := w.addNode("a")
+	a.consume(1, 2, 3)
 	if entries, bytes := a.Size(); entries != 0 || bytes != 0 || a.Head() != 1 || !a.Quiet() || !a.Heard() {
 		t.Errorf("got %d entries, %d bytes at drain %d", entries, bytes, a.Head())
 	}
@@ -83,36 +83,36 @@ func TestLoneNodeKeepsNothing(t *testing.T) {
 // slowest of the living; each counts its loss itself, and nothing is doubled.
 func TestByteBoundGivesUpInOrder(t *testing.T) {
 	const room = 20_000
-	w := newWorldOf(t, testkit.Seed(t))
+	w := newSeededWorld(t, testkit.Seed(t))
 	names := []string{"a", "b", "c", "d", "e", "f"}
 	for _, name := range names {
-		w.born(name, func(c *Config) { c.MaxBytes = room })
+		w.addNode(name, func(c *Config) { c.MaxBytes = room })
 	}
 	a, b, c, d, e, f := w.live[0], w.live[1], w.live[2], w.live[3], w.live[4], w.live[5]
 	for _, n := range w.live[1:] {
-		a.up(n)
-		n.up(a)
-		a.open(n)
+		a.markAlive(n)
+		n.markAlive(a)
+		a.openStream(n)
 	}
-	w.settle()
+	w.runUntilIdle()
 	step := func() {
-		w.skip(10 * ms)
-		a.spend(many(20)...)
-		w.settle()
+		w.advanceClock(10 * ms)
+		a.consume(distinctAmounts(20)...)
+		w.runUntilIdle()
 	}
 	step()
 	for _, n := range []*node{c, b, e, d} { // c falls silent first, then dies last but one…
-		a.closed(n)
+		a.closeStream(n)
 		step()
 	}
-	a.down(b)
-	w.skip(ms)
-	a.down(c)
+	a.markDead(b)
+	w.advanceClock(ms)
+	a.markDead(c)
 	var order []string
 	for range 3000 { // fresh keys until the bound has been met a few times
 		a.append([]Entry{{1, w.rand.Uint64(), 1, w.now, 0}})
-		w.skip(10 * ms)
-		w.settle()
+		w.advanceClock(10 * ms)
+		w.runUntilIdle()
 		if _, bytes := a.Size(); bytes > room {
 			t.Fatalf("got %d bytes, want %d at most", bytes, room)
 		}
@@ -127,11 +127,11 @@ func TestByteBoundGivesUpInOrder(t *testing.T) {
 		t.Errorf("cursors were given up in the order %q, want the dead, oldest first, then the slowest", got)
 	}
 	for _, n := range []*node{b, c, d, e} {
-		a.up(n)
-		a.open(n)
+		a.markAlive(n)
+		a.openStream(n)
 	}
-	w.skip(10 * ms)
-	w.settle()
+	w.advanceClock(10 * ms)
+	w.runUntilIdle()
 	for _, n := range w.live[1:] {
 		if k, _ := n.Number(a.id); k != a.Head() || (n.Lost() > 0) != (n != f) {
 			t.Errorf("%s: got number %d of %d, lost %d", n.name, k, a.Head(), n.Lost())
@@ -145,24 +145,24 @@ func TestByteBoundGivesUpInOrder(t *testing.T) {
 // What a living peer was given up for while its session was open, and acknowledged too
 // late, is asked for anew: it may have had it.
 func TestGivenUpInMidSession(t *testing.T) {
-	w, a, b := pair(t, func(c *Config) { c.MaxBytes = 3000 })
-	w.auto = true
-	w.skip(10 * ms)
-	a.spend(1)
+	w, a, b := newPair(t, func(c *Config) { c.MaxBytes = 3000 })
+	w.autoRedial = true
+	w.advanceClock(10 * ms)
+	a.consume(1)
 	a.tick()
-	batch := w.takeAll()
+	batch := w.interceptAll()
 	for i := range 100 {
 		a.append([]Entry{{1, uint64(i), 1, w.now, 0}})
 	}
 	if len(a.redials) == 0 {
 		t.Fatal("the bound was never met")
 	}
-	w.handAll(batch)
-	w.pass(1000 * ms)
+	w.deliverAll(batch)
+	w.runFor(1000 * ms)
 	if n, _ := b.Number(a.id); n != a.Head() || !a.Quiet() || len(b.notes) == 0 {
 		t.Errorf("got number %d of %d, notes %v", n, a.Head(), b.notes)
 	}
-	applied := b.heard[a.id].sums
+	applied := b.appliedFrom[a.id].sums
 	if b.Lost()+uint64(len(applied)) < 100 {
 		t.Errorf("lost %d, and %d keys applied of 100", b.Lost(), len(applied))
 	}
@@ -171,32 +171,32 @@ func TestGivenUpInMidSession(t *testing.T) {
 // A dead peer's cursor is kept for PartitionMemory, to the nanosecond, and Tick asks to be
 // called then.
 func TestDeathIsRemembered(t *testing.T) {
-	w, a, b := pair(t)
-	a.closed(b)
-	a.down(b)
-	a.spend(1)
+	w, a, b := newPair(t)
+	a.closeStream(b)
+	a.markDead(b)
+	a.consume(1)
 	a.tick()
-	if want := w.now + a.cfg.PartitionMemory + 1; a.next != want {
-		t.Errorf("Tick asks for %d, want %d", a.next, want)
+	if want := w.now + a.cfg.PartitionMemory + 1; a.nextTick != want {
+		t.Errorf("Tick asks for %d, want %d", a.nextTick, want)
 	}
-	w.skip(a.cfg.PartitionMemory)
+	w.advanceClock(a.cfg.PartitionMemory)
 	a.tick()
 	if entries, _ := a.Size(); entries != 1 {
 		t.Errorf("got %d entries, want 1", entries)
 	}
-	w.skip(1)
+	w.advanceClock(1)
 	a.tick()
 	if entries, _ := a.Size(); entries != 0 || len(a.links) != 0 {
 		t.Errorf("got %d entries, %d links; want none", entries, len(a.links))
 	}
-	if a.next <= w.now {
-		t.Errorf("Tick asks for %d, and it is %d", a.next, w.now)
+	if a.nextTick <= w.now {
+		t.Errorf("Tick asks for %d, and it is %d", a.nextTick, w.now)
 	}
 }
 
 // Frames that were handed out are not held on to.
 func TestOutputForgets(t *testing.T) {
-	_, a, b := pair(t)
+	_, a, b := newPair(t)
 	for range 3 {
 		a.Open(a.time(), b.id)
 		if len(a.Output().Frames) != 1 {
@@ -214,7 +214,7 @@ func TestOutputForgets(t *testing.T) {
 
 // The memory of one large batch is not kept for the small ones after it.
 func TestLargeOutputIsNotKept(t *testing.T) {
-	_, a, _ := pair(t)
+	_, a, _ := newPair(t)
 	a.out.Charges = make([]Charge, 1<<20)
 	for range 3 {
 		a.Output()

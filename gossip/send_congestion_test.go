@@ -16,51 +16,51 @@ type slowStream struct {
 }
 
 // second runs the stream for one second.
-func (s *slowStream) second() {
+func (s *slowStream) runOneSecond() {
 	const step = 100 * ms
 	w := s.a.w
-	w.auto = true
+	w.autoRedial = true
 	for range 10 {
-		w.skip(step)
+		w.advanceClock(step)
 		for _, n := range w.nodes() {
 			n.tick()
 		}
 		if len(s.a.redials) > 0 {
 			s.a.redials, s.queue, s.waited = nil, nil, 0
 		}
-		s.queue = append(s.queue, w.take(func(p packet) bool { return p.from == s.a })...)
+		s.queue = append(s.queue, w.intercept(func(p packet) bool { return p.from == s.a })...)
 		for s.waited += step; len(s.queue) > 0; s.queue, s.waited = s.queue[1:], 0 {
 			if s.queue[0].frame().batch != nil && s.waited < s.perPart+s.perByte*int64(len(s.queue[0].data)) {
 				break
 			}
-			w.hand(s.queue[0])
+			w.deliver(s.queue[0])
 		}
 		if len(s.queue) == 0 {
 			s.waited = 0
 		}
-		w.handAll(w.takeAll())
+		w.deliverAll(w.interceptAll())
 	}
 }
 
 // A backlog reaches a peer that needs longer than Config.Timeout for each frame, even if one is
 // lost. The link returns to normal when the peer does.
 func TestCongestedLinkMakesProgress(t *testing.T) {
-	_, a, b := pair(t, func(c *Config) { c.MaxFrame = 1024 })
+	_, a, b := newPair(t, func(c *Config) { c.MaxFrame = 1024 })
 	s := &slowStream{a: a, perPart: 3500 * ms}
 	deliver := func(want int) {
 		t.Helper()
 		for i := 0; !a.Quiet(); i++ {
-			if s.second(); i > 180 {
-				t.Fatalf("applied %d of %d entries in three minutes", len(b.charges), want)
+			if s.runOneSecond(); i > 180 {
+				t.Fatalf("applied %d of %d entries in three minutes", len(b.deltas), want)
 			}
 		}
-		if len(b.charges) != want {
-			t.Fatalf("applied %d entries, want %d", len(b.charges), want)
+		if len(b.deltas) != want {
+			t.Fatalf("applied %d entries, want %d", len(b.deltas), want)
 		}
 	}
-	a.spend(slices.Repeat([]int64{1}, 1000)...)
+	a.consume(slices.Repeat([]int64{1}, 1000)...)
 	for i := 0; i < 16 || s.waited > 1000*ms; i++ { // until the link has adapted and a frame was just sent
-		s.second()
+		s.runOneSecond()
 	}
 	redials := a.links[0].redials
 	if s.queue = nil; a.links[0].inFlight() != 1 {
@@ -71,7 +71,7 @@ func TestCongestedLinkMakesProgress(t *testing.T) {
 	}
 
 	s.perPart = 0
-	a.spend(1)
+	a.consume(1)
 	if deliver(1001); a.links[0].stalls != 0 {
 		t.Error("the link is still congested after a prompt acknowledgement")
 	}
@@ -79,11 +79,11 @@ func TestCongestedLinkMakesProgress(t *testing.T) {
 
 // Lag grows while sessions start but no batch arrives.
 func TestLagGrowsAcrossSessions(t *testing.T) {
-	w, a, b := pair(t)
+	w, a, b := newPair(t)
 	s := &slowStream{a: a, perPart: 3_600_000 * ms}
-	a.spend(1)
+	a.consume(1)
 	for range 60 {
-		s.second()
+		s.runOneSecond()
 	}
 	if got := b.Links(w.now)[0]; got.Lag < 55_000*ms || got.LagMax < got.Lag {
 		t.Errorf("got lag %d ms and worst lag %d ms, want nearly a minute", got.Lag/ms, got.LagMax/ms)
@@ -96,7 +96,7 @@ func TestOverloadIsBounded(t *testing.T) {
 	const maxBytes, perSecond = 128 << 10, 150
 	for name, newKeys := range map[string]bool{"fixed keys": false, "new keys": true} {
 		t.Run(name, func(t *testing.T) {
-			w, a, b := pair(t, func(c *Config) { c.MaxFrame, c.MaxBytes = 1024, maxBytes })
+			w, a, b := newPair(t, func(c *Config) { c.MaxFrame, c.MaxBytes = 1024, maxBytes })
 			s := &slowStream{a: a, perPart: 1000 * ms}
 			buffered := 0
 			for second := range 120 {
@@ -107,7 +107,7 @@ func TestOverloadIsBounded(t *testing.T) {
 					}
 				}
 				a.append(entries)
-				s.second()
+				s.runOneSecond()
 				buffered = max(buffered, b.sources[a.id].parts.bytes)
 				if _, log := a.Size(); log > maxBytes || buffered > maxBytes || second > 30 && len(s.queue) > a.cfg.Window {
 					t.Fatalf("after %d s: %d bytes in the log, %d at the receiver, %d frames queued", second, log, buffered, len(s.queue))
@@ -120,7 +120,7 @@ func TestOverloadIsBounded(t *testing.T) {
 				t.Errorf("buffered up to %d bytes and lost %d log records", buffered, b.Lost())
 			}
 			for range 150 {
-				s.second()
+				s.runOneSecond()
 			}
 			if !a.Quiet() || b.sources[a.id].parts.bytes != 0 {
 				t.Error("the backlog remains after the load has ended")
@@ -131,23 +131,23 @@ func TestOverloadIsBounded(t *testing.T) {
 
 // A peer that has caught up after a pause must not be buried under copies of what it had queued.
 func TestSlowLinkIsNotFloodedWithCopies(t *testing.T) {
-	w, a, b := pair(t)
-	w.auto = true
+	w, a, b := newPair(t)
+	w.autoRedial = true
 	var queue []packet
 	worst := 0
 	for step := range 600 { // one batch every 100 ms, on a stream that carries two
-		w.skip(50 * ms)
+		w.advanceClock(50 * ms)
 		if step%2 == 0 {
-			a.spend(1)
+			a.consume(1)
 		}
 		a.tick()
 		b.tick()
-		queue = append(queue, w.take(func(p packet) bool { return p.from == a })...)
+		queue = append(queue, w.intercept(func(p packet) bool { return p.from == a })...)
 		if paused := step < 20; !paused && len(queue) > 0 {
-			w.hand(queue[0])
+			w.deliver(queue[0])
 			queue = queue[1:]
 		}
-		w.handAll(w.takeAll())
+		w.deliverAll(w.interceptAll())
 		worst = max(worst, len(queue))
 	}
 	if worst > 2*a.cfg.Window || len(queue) > 1 || a.links[0].redials > 0 {
@@ -157,13 +157,13 @@ func TestSlowLinkIsNotFloodedWithCopies(t *testing.T) {
 
 // A backlog arrives even if a frame of the normal size would take longer than the longest timeout.
 func TestVerySlowLinkGetsSmallFrames(t *testing.T) {
-	_, a, b := pair(t)
+	_, a, b := newPair(t)
 	s := &slowStream{a: a, perByte: ms / 5} // 5 kB/s
-	a.spend(slices.Repeat([]int64{1}, 10_000)...)
+	a.consume(slices.Repeat([]int64{1}, 10_000)...)
 	for range 180 {
-		s.second()
+		s.runOneSecond()
 	}
-	if len(b.charges) != 10_000 {
-		t.Errorf("applied %d of 10,000 entries in three minutes", len(b.charges))
+	if len(b.deltas) != 10_000 {
+		t.Errorf("applied %d of 10,000 entries in three minutes", len(b.deltas))
 	}
 }

@@ -30,7 +30,7 @@ func TestPace(t *testing.T) {
 // the last, not sooner than a quarter of it after; and leaves as soon as they are due come
 // to one a gap in the long run.
 func TestPaceLaws(t *testing.T) {
-	w := newWorldOf(t, testkit.Seed(t))
+	w := newSeededWorld(t, testkit.Seed(t))
 	for range 200 {
 		gap, now := 4+w.rand.Int64N(1000), w.rand.Int64N(1000)
 		var p Pace

@@ -8,34 +8,34 @@ import (
 const hour = 3600 * 1000 * ms
 
 // lasting has what is spent matter for so long.
-func lasting(memory int64) func(*Config) {
+func withMemory(memory int64) func(*Config) {
 	return func(c *Config) { c.Memory = func() int64 { return memory } }
 }
 
 // What matters for longer than PartitionMemory is kept for a dead peer for as long, and
 // told when it is back: the peer knows its number still.
 func TestCursorsAreKeptWhileItMatters(t *testing.T) {
-	w, a, b := pair(t, lasting(2*hour))
-	a.spend(1)
-	w.settle()
-	a.closed(b)
-	a.down(b)
+	w, a, b := newPair(t, withMemory(2*hour))
+	a.consume(1)
+	w.runUntilIdle()
+	a.closeStream(b)
+	a.markDead(b)
 	for range 10 {
-		w.skip(a.cfg.PartitionMemory)
-		a.spend(1, 1)
+		w.advanceClock(a.cfg.PartitionMemory)
+		a.consume(1, 1)
 		a.tick()
 		b.tick()
 	}
 	if entries, _ := a.Size(); entries != 2 {
 		t.Errorf("got %d entries after ten times PartitionMemory, want one for each key", entries)
 	}
-	if want := a.link(b.id).deadAt + 2*hour + 1; a.next != want {
-		t.Errorf("Tick asks for %d, want %d", a.next, want)
+	if want := a.link(b.id).deadAt + 2*hour + 1; a.nextTick != want {
+		t.Errorf("Tick asks for %d, want %d", a.nextTick, want)
 	}
-	a.up(b)
-	a.open(b)
-	w.settle()
-	if h := b.heard[a.id]; h.sums[about(1, 0)] != 11 || h.sums[about(1, 1)] != 10 || b.Lost() != 0 || !a.Quiet() {
+	a.markAlive(b)
+	a.openStream(b)
+	w.runUntilIdle()
+	if h := b.appliedFrom[a.id]; h.sums[bucketKey(1, 0)] != 11 || h.sums[bucketKey(1, 1)] != 10 || b.Lost() != 0 || !a.Quiet() {
 		t.Errorf("got %v, lost %d", h.sums, b.Lost())
 	}
 }
@@ -48,25 +48,25 @@ func TestCursorsAreNotKeptForEver(t *testing.T) {
 		"MaxMemory at most":     {1 << 62, 32 * 24 * hour},
 		"PartitionMemory":       {1, hour / 6},
 	} {
-		w, a, b := pair(t, lasting(test.matters))
-		a.spend(1)
-		w.settle()
-		a.closed(b)
-		a.down(b)
-		a.spend(2)
+		w, a, b := newPair(t, withMemory(test.matters))
+		a.consume(1)
+		w.runUntilIdle()
+		a.closeStream(b)
+		a.markDead(b)
+		a.consume(2)
 		for _, late := range []int64{0, 1} {
-			w.skip(test.want - (w.now - a.link(b.id).deadAt) + late)
+			w.advanceClock(test.want - (w.now - a.link(b.id).deadAt) + late)
 			a.tick()
 			if kept := len(a.links) == 1; kept != (late == 0) {
 				t.Errorf("%s: %d ns after the last time: kept %v", name, late, kept)
 			}
 		}
 		b.tick()
-		a.up(b)
-		a.open(b)
-		w.settle()
-		if n, _ := b.Number(a.id); n != 2 || b.Lost() != 1 || b.heard[a.id].sums[about(1, 0)] != 1 {
-			t.Errorf("%s: got number %d, lost %d, %v; want 2, 1, and 1 of key 0", name, n, b.Lost(), b.heard[a.id].sums)
+		a.markAlive(b)
+		a.openStream(b)
+		w.runUntilIdle()
+		if n, _ := b.Number(a.id); n != 2 || b.Lost() != 1 || b.appliedFrom[a.id].sums[bucketKey(1, 0)] != 1 {
+			t.Errorf("%s: got number %d, lost %d, %v; want 2, 1, and 1 of key 0", name, n, b.Lost(), b.appliedFrom[a.id].sums)
 		}
 	}
 }
@@ -76,35 +76,35 @@ func TestCursorsAreNotKeptForEver(t *testing.T) {
 func TestStaleEntriesAreDropped(t *testing.T) {
 	w := newWorld(t)
 	stale := func(c *Config) { c.Stale = func(e Entry) bool { return w.now-e.Start > hour/2 } }
-	a, b, c := w.born("a", lasting(2*hour), stale), w.born("b"), w.born("c")
-	w.meet()
-	w.settle()
+	a, b, c := w.addNode("a", withMemory(2*hour), stale), w.addNode("b"), w.addNode("c")
+	w.connectAll()
+	w.runUntilIdle()
 	for _, n := range []*node{b, c} {
-		a.closed(n)
+		a.closeStream(n)
 	}
-	a.down(b)
-	a.spend(5)
-	w.skip(hour)
-	a.spend(0, 7)
+	a.markDead(b)
+	a.consume(5)
+	w.advanceClock(hour)
+	a.consume(0, 7)
 	a.tick()
 	if entries, _ := a.Size(); entries != 2 || a.Forgiven() != 0 {
 		t.Errorf("one who lacks it lives: got %d entries, %d forgiven, want 2 and 0", entries, a.Forgiven())
 	}
-	a.down(c)
-	w.skip(hour/6 + 1)
+	a.markDead(c)
+	w.advanceClock(hour/6 + 1)
 	a.tick()
 	if entries, _ := a.Size(); entries != 1 || a.Forgiven() != 5 {
 		t.Errorf("got %d entries, %d forgiven, want 1 and 5", entries, a.Forgiven())
 	}
-	w.skip(hour / 2)
-	a.up(b) // what has become stale since need not be told, but c may be back yet
-	a.open(b)
+	w.advanceClock(hour / 2)
+	a.markAlive(b) // what has become stale since need not be told, but c may be back yet
+	a.openStream(b)
 	if entries, _ := a.Size(); entries != 0 || a.Forgiven() != 12 {
 		t.Errorf("got %d entries, %d forgiven, want 0 and 12", entries, a.Forgiven())
 	}
-	w.handAll(w.take(kind(a, kindHello)))
-	w.handAll(w.take(kind(b, kindWelcome)))
-	w.handAll(w.take(kind(a, kindStart)))
+	w.deliverAll(w.intercept(sentBy(a, kindHello)))
+	w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
+	w.deliverAll(w.intercept(sentBy(a, kindStart)))
 	if n, _ := b.Number(a.id); n != 0 || b.Lost() != 0 {
 		t.Errorf("got number %d, lost %d: what is stale is not lost", n, b.Lost())
 	}
@@ -113,24 +113,24 @@ func TestStaleEntriesAreDropped(t *testing.T) {
 // A crash loop under ever new names costs so many cursors at most.
 func TestLongDeadPeersAreBounded(t *testing.T) {
 	w := newWorld(t)
-	a := w.born("a", lasting(24*hour))
+	a := w.addNode("a", withMemory(24*hour))
 	const peers = maxLongDead + 10
 	for i := range peers {
-		n := w.born(fmt.Sprint("n", i))
-		a.up(n)
-		a.down(n)
-		a.spend(1)
-		w.skip(1000 * ms)
+		n := w.addNode(fmt.Sprint("n", i))
+		a.markAlive(n)
+		a.markDead(n)
+		a.consume(1)
+		w.advanceClock(1000 * ms)
 	}
 	a.tick()
 	if got := len(a.links); got != peers {
 		t.Fatalf("got %d cursors, want %d for PartitionMemory", got, peers)
 	}
 	for range peers {
-		w.skip(a.cfg.PartitionMemory / peers)
+		w.advanceClock(a.cfg.PartitionMemory / peers)
 		a.tick()
 	}
-	w.skip(a.cfg.PartitionMemory)
+	w.advanceClock(a.cfg.PartitionMemory)
 	for range peers {
 		a.tick()
 	}
@@ -148,7 +148,7 @@ func TestSilentNumbersAreBounded(t *testing.T) {
 
 func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
 	w := newWorld(t)
-	a := w.born("a", lasting(24*hour), func(c *Config) { c.Repairs = repairs })
+	a := w.addNode("a", withMemory(24*hour), func(c *Config) { c.Repairs = repairs })
 	for i := range maxSilent + 100 {
 		s := &source{receivedAt: w.now + int64(i)}
 		s.applied.all = seqNum{seqKnown, 9}
@@ -156,17 +156,17 @@ func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
 	}
 	a.sources[1000+maxSilent].left = true
 	safe := a.minSourceTTL() + a.cfg.Timeout
-	w.skip(safe)
+	w.advanceClock(safe)
 	a.tick()
 	if got := len(a.sources); got != maxSilent+100 {
 		t.Fatalf("got %d numbers of young silence, want all %d", got, maxSilent+100)
 	}
-	w.skip(1000 * ms)
+	w.advanceClock(1000 * ms)
 	a.tick()
 	if got := len(a.sources); got != maxSilent || a.sources[oldestKept-1] != nil || a.sources[oldestKept] == nil || (a.sources[1000+maxSilent] != nil) != repairs {
 		t.Errorf("got %d numbers, want %d without the longest silent, and the node that left only with repair", got, maxSilent)
 	}
-	w.skip(a.sourceTTL())
+	w.advanceClock(a.sourceTTL())
 	a.tick()
 	if got := len(a.sources); got != 0 {
 		t.Errorf("got %d numbers for ever", got)
@@ -178,16 +178,16 @@ func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
 func TestLossOfAnUnknownLogIsCounted(t *testing.T) {
 	for _, joins := range []bool{true, false} {
 		w := newWorld(t)
-		a, b := w.born("a"), w.born("b", func(c *Config) { c.Joins, c.Repairs, c.First = joins, joins, true })
+		a, b := w.addNode("a"), w.addNode("b", func(c *Config) { c.Joins, c.Repairs, c.First = joins, joins, true })
 		b.standalone = false // it has told others of its own, and joins nobody
 		for range 3 {
-			a.spend(1) // kept for nobody
+			a.consume(1) // kept for nobody
 		}
-		a.up(b)
-		b.up(a)
-		a.open(b)
-		a.spend(1)
-		w.settle()
+		a.markAlive(b)
+		b.markAlive(a)
+		a.openStream(b)
+		a.consume(1)
+		w.runUntilIdle()
 		lost := uint64(0)
 		if joins {
 			lost = 3

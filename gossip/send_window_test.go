@@ -10,20 +10,20 @@ import (
 
 // At most Window frames are in flight on a link; what is spent meanwhile coalesces.
 func TestWindow(t *testing.T) {
-	w, a, b := pair(t, func(c *Config) { c.Window = 6 })
+	w, a, b := newPair(t, func(c *Config) { c.Window = 6 })
 	sent := 0
 	for range 20 {
-		w.skip(5 * ms)
-		a.spend(1)
+		w.advanceClock(5 * ms)
+		a.consume(1)
 		a.tick()
-		sent += len(w.take(kind(a, kindBatch)))
+		sent += len(w.intercept(sentBy(a, kindBatch)))
 	}
 	if entries, _ := a.Size(); sent != 6 || entries != 7 || a.Links(w.now)[0].InFlight != 6 {
 		t.Errorf("got %d batches sent and %d entries in the log, want 6 and 7", sent, entries)
 	}
-	w.pass(400 * ms)
-	if len(b.charges) != 7 || !a.Quiet() {
-		t.Errorf("got %d charges, want 7", len(b.charges))
+	w.runFor(400 * ms)
+	if len(b.deltas) != 7 || !a.Quiet() {
+		t.Errorf("got %d charges, want 7", len(b.deltas))
 	}
 }
 
@@ -32,15 +32,15 @@ func TestWindow(t *testing.T) {
 func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 	for _, test := range []struct{ trip, want int64 }{{0, 16}, {10, 16}, {100, 59}, {200, 109}, {2000, 256}} {
 		w := newWorld(t)
-		a, b := w.born("a"), w.born("b")
-		a.up(b)
-		b.up(a)
-		a.open(b)
+		a, b := w.addNode("a"), w.addNode("b")
+		a.markAlive(b)
+		b.markAlive(a)
+		a.openStream(b)
 		for _, wait := range []int64{test.trip, 0} { // HELLO and WELCOME, START and ACK
-			hither := w.takeAll()
-			w.skip(wait * ms)
-			w.handAll(hither)
-			w.handAll(w.takeAll())
+			hither := w.interceptAll()
+			w.advanceClock(wait * ms)
+			w.deliverAll(hither)
+			w.deliverAll(w.interceptAll())
 			a.link(b.id).roundTrip = rolling.Min{}
 			a.link(b.id).roundTrip.Observe(w.now, test.trip*ms)
 		}
@@ -49,10 +49,10 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 		}
 		sent := 0
 		for range 300 {
-			w.skip(2 * ms)
-			a.spend(1)
+			w.advanceClock(2 * ms)
+			a.consume(1)
 			a.tick()
-			sent += len(w.take(kind(a, kindBatch)))
+			sent += len(w.intercept(sentBy(a, kindBatch)))
 			a.link(b.id).progressAt = w.now // nothing is sent again
 		}
 		if int64(sent) != test.want {
@@ -65,17 +65,17 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 func TestLargeFramesCountAsSeveral(t *testing.T) {
 	testkit.Long(t)
 	for _, test := range []struct{ entries, want int }{{1000, 8}, {20_000, 4}, {40_000, 2}} {
-		w, a, _ := pair(t, func(c *Config) { c.Window, c.MaxFrame = 8, 2<<20 })
+		w, a, _ := newPair(t, func(c *Config) { c.Window, c.MaxFrame = 8, 2<<20 })
 		for range 10 {
-			w.skip(10 * ms)
-			a.append(typical(test.entries, w.now))
+			w.advanceClock(10 * ms)
+			a.append(typicalEntries(test.entries, w.now))
 			a.tick()
 		}
-		if got := len(w.take(kind(a, kindBatch))); got != test.want {
+		if got := len(w.intercept(sentBy(a, kindBatch))); got != test.want {
 			t.Errorf("%d entries each: got %d batches in flight, want %d", test.entries, got, test.want)
 		}
-		w.skip(a.cfg.Resend)
-		w.pass(20 * ms)
+		w.advanceClock(a.cfg.Resend)
+		w.runFor(20 * ms)
 		if !a.Quiet() {
 			t.Errorf("%d entries each: not quiet", test.entries)
 		}
@@ -85,25 +85,25 @@ func TestLargeFramesCountAsSeveral(t *testing.T) {
 // One batch a gap leaves on a link, and three that were saved a quarter of a gap apart; Tick
 // asks to be called when the next is due.
 func TestGapBetweenBatches(t *testing.T) {
-	w, a, _ := pair(t)
-	w.skip(10 * ms)
+	w, a, _ := newPair(t)
+	w.advanceClock(10 * ms)
 	var sent []int64 // tenths of a ms
 	for i := range int64(100) {
-		a.spend(1)
+		a.consume(1)
 		a.tick()
-		for range w.take(kind(a, kindBatch)) {
+		for range w.intercept(sentBy(a, kindBatch)) {
 			sent = append(sent, i)
 		}
-		if due := a.links[0].pace.Due(2 * ms); a.links[0].sent < a.Head() && a.next > due {
-			t.Fatalf("Tick asks for %d, and a batch is due at %d", a.next, due)
+		if due := a.links[0].pace.Due(2 * ms); a.links[0].sent < a.Head() && a.nextTick > due {
+			t.Fatalf("Tick asks for %d, and a batch is due at %d", a.nextTick, due)
 		}
-		w.skip(ms / 10)
+		w.advanceClock(ms / 10)
 	}
 	if want := []int64{0, 5, 10, 15, 20, 40, 60, 80}; !slices.Equal(sent, want) {
 		t.Errorf("got batches at %d, want them at %d tenths of a ms", sent, want)
 	}
 	for range 9 {
-		a.up(w.born("x"))
+		a.markAlive(w.addNode("x"))
 	}
 	if got := a.Gap(); got != 11*ms/2 {
 		t.Errorf("got a gap of %d ns among 11 nodes, want 0.5 ms a node", got)
@@ -112,15 +112,15 @@ func TestGapBetweenBatches(t *testing.T) {
 
 // The batch interval starts at the flush, so a batch that left late does not delay the next.
 func TestGapCountsFromTheDrain(t *testing.T) {
-	w, a, _ := pair(t)
-	w.skip(10 * ms)
+	w, a, _ := newPair(t)
+	w.advanceClock(10 * ms)
 	for _, busy := range []int64{0, 15, 0, 5, 19, 0} { // tenths of a ms for which the node is elsewhere
-		a.spend(1)
-		w.skip(busy * ms / 10)
+		a.consume(1)
+		w.advanceClock(busy * ms / 10)
 		a.tick()
-		if got := len(w.take(kind(a, kindBatch))); got != 1 {
+		if got := len(w.intercept(sentBy(a, kindBatch))); got != 1 {
 			t.Errorf("busy for %d00 µs: got %d batches, want the drain's", busy, got)
 		}
-		w.skip((20 - busy) * ms / 10)
+		w.advanceClock((20 - busy) * ms / 10)
 	}
 }

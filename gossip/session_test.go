@@ -8,58 +8,58 @@ import (
 // B tells A (0, 1], A applies it and later forgets B; then B's old frames
 // arrive once more, all of them.
 func TestLateFramesOfADeadSession(t *testing.T) {
-	w, b, a := pair(t)
-	w.take(kind(b, kindHello))
-	b.open(a)
-	b.spend(5)
+	w, b, a := newPair(t)
+	w.intercept(sentBy(b, kindHello))
+	b.openStream(a)
+	b.consume(5)
 	var old []packet
 	for range 5 { // record the whole session while it works
 		b.tick()
-		now := w.takeAll()
+		now := w.interceptAll()
 		for _, p := range now {
 			if p.to == a {
 				old = append(old, p)
 			}
 		}
-		w.handAll(now)
+		w.deliverAll(now)
 	}
 	if n, _ := a.Number(b.id); n != 1 {
 		t.Fatalf("got number %d, want 1", n)
 	}
 	for _, forgotten := range []bool{false, true} {
 		if forgotten {
-			w.skip(a.sourceTTL() + 1)
+			w.advanceClock(a.sourceTTL() + 1)
 			a.tick()
 			if _, known := a.Number(b.id); known {
 				t.Fatal("the number of a silent origin is kept for ever")
 			}
 		}
-		charges := len(a.charges)
-		w.handAll(old)
-		w.handAll(old)
-		if got := len(a.charges) - charges; got != 0 {
+		charges := len(a.deltas)
+		w.deliverAll(old)
+		w.deliverAll(old)
+		if got := len(a.deltas) - charges; got != 0 {
 			t.Errorf("forgotten %v: old frames were applied again: %d charges", forgotten, got)
 		}
-		w.takeAll()
+		w.interceptAll()
 	}
 }
 
 // A HELLO of an earlier session, or one more of a session that is open, is not
 // answered and changes nothing.
 func TestLateHelloIsNotAnswered(t *testing.T) {
-	w, b, a := pair(t)
-	b.closed(a)
-	b.open(a)
-	first := w.take(kind(b, kindHello))
-	b.closed(a)
-	b.open(a)
-	second := w.take(kind(b, kindHello))
-	w.handAll(second)
-	w.handAll(first)
-	w.settle()
-	w.skip(5 * ms)
-	w.handAll(first)
-	w.handAll(second)
+	w, b, a := newPair(t)
+	b.closeStream(a)
+	b.openStream(a)
+	first := w.intercept(sentBy(b, kindHello))
+	b.closeStream(a)
+	b.openStream(a)
+	second := w.intercept(sentBy(b, kindHello))
+	w.deliverAll(second)
+	w.deliverAll(first)
+	w.runUntilIdle()
+	w.advanceClock(5 * ms)
+	w.deliverAll(first)
+	w.deliverAll(second)
 	if len(w.wire) > 0 || a.sources[b.id].receivedAt == w.now || !b.Quiet() {
 		t.Errorf("got answers %v, quiet %v", w.wire, b.Quiet())
 	}
@@ -67,10 +67,10 @@ func TestLateHelloIsNotAnswered(t *testing.T) {
 
 // Each frame after the HELLO needs both incarnations, the session and the nonce.
 func TestForeignFramesChangeNothing(t *testing.T) {
-	w, b, a := pair(t)
-	b.spend(5)
+	w, b, a := newPair(t)
+	b.consume(5)
 	b.tick()
-	batch := w.take(kind(b, kindBatch))[0].frame()
+	batch := w.intercept(sentBy(b, kindBatch))[0].frame()
 	h := batch.header
 	others := map[string]header{
 		"origin":  {kindBatch, h.origin + 5, h.peer, h.session, h.nonce},
@@ -80,22 +80,22 @@ func TestForeignFramesChangeNothing(t *testing.T) {
 		"nonce":   {kindBatch, h.origin, h.peer, h.session, h.nonce + 1},
 	}
 	for name, h := range others {
-		w.hand(packet{b, a, encodeBatch(h, batch.batch, batch.body)})
-		if n, _ := a.Number(b.id); n != 0 || len(a.charges) > 0 || len(w.wire) > 0 {
-			t.Errorf("a batch with another %s: got number %d, %d charges, %d answers", name, n, len(a.charges), len(w.wire))
+		w.deliver(packet{b, a, encodeBatch(h, batch.batch, batch.body)})
+		if n, _ := a.Number(b.id); n != 0 || len(a.deltas) > 0 || len(w.wire) > 0 {
+			t.Errorf("a batch with another %s: got number %d, %d charges, %d answers", name, n, len(a.deltas), len(w.wire))
 		}
 	}
-	w.hand(packet{b, a, encodeBatch(h, batch.batch, batch.body)})
-	answer := w.take(kind(a, kindAck))[0]
+	w.deliver(packet{b, a, encodeBatch(h, batch.batch, batch.body)})
+	answer := w.intercept(sentBy(a, kindAck))[0]
 	good := answer.frame()
 	for name, h := range others {
 		h.kind = kindAck
-		w.hand(packet{a, b, encodeFrame(h, good.ack)})
+		w.deliver(packet{a, b, encodeFrame(h, good.ack)})
 		if b.links[0].cursor != 0 {
 			t.Fatalf("an acknowledgement with another %s was believed", name)
 		}
 	}
-	w.hand(answer)
+	w.deliver(answer)
 	if !b.Quiet() {
 		t.Error("the true acknowledgement was not believed")
 	}
@@ -105,17 +105,17 @@ func TestForeignFramesChangeNothing(t *testing.T) {
 // there is nothing to send; until then the origin is not quiet.
 func TestStartIsRepeatedUntilAcknowledged(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.born("a"), w.born("b")
-	a.up(b)
-	b.up(a)
-	a.open(b)
-	w.handAll(w.take(kind(a, kindHello)))
-	w.handAll(w.take(kind(b, kindWelcome)))
-	starts := len(w.take(kind(a, kindStart)))
+	a, b := w.addNode("a"), w.addNode("b")
+	a.markAlive(b)
+	b.markAlive(a)
+	a.openStream(b)
+	w.deliverAll(w.intercept(sentBy(a, kindHello)))
+	w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
+	starts := len(w.intercept(sentBy(a, kindStart)))
 	for range 20 {
-		w.skip(100 * ms)
+		w.advanceClock(100 * ms)
 		a.tick()
-		starts += len(w.take(kind(a, kindStart)))
+		starts += len(w.intercept(sentBy(a, kindStart)))
 		if a.Quiet() {
 			t.Fatal("quiet without an acknowledged START")
 		}
@@ -126,9 +126,9 @@ func TestStartIsRepeatedUntilAcknowledged(t *testing.T) {
 	if !slices.Equal(a.redials, []uint64{b.id}) {
 		t.Errorf("got redials %v, want one", a.redials)
 	}
-	a.closed(b)
-	a.open(b)
-	w.settle()
+	a.closeStream(b)
+	a.openStream(b)
+	w.runUntilIdle()
 	if !a.Quiet() {
 		t.Error("not quiet after a whole opening")
 	}
@@ -137,12 +137,12 @@ func TestStartIsRepeatedUntilAcknowledged(t *testing.T) {
 // A HELLO is repeated, too: the peer answers only once its own stream is there.
 func TestHelloIsRepeatedUntilWelcomed(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.born("a"), w.born("b")
-	a.up(b)
-	b.up(a)
-	a.open(b)
-	w.takeAll()
-	w.pass(400 * ms)
+	a, b := w.addNode("a"), w.addNode("b")
+	a.markAlive(b)
+	b.markAlive(a)
+	a.openStream(b)
+	w.interceptAll()
+	w.runFor(400 * ms)
 	if !a.Quiet() || len(a.redials) > 0 {
 		t.Errorf("a lost HELLO: quiet %v, redials %v", a.Quiet(), a.redials)
 	}
@@ -150,21 +150,21 @@ func TestHelloIsRepeatedUntilWelcomed(t *testing.T) {
 
 // A START above the receiver's number is loss, and counted.
 func TestStartAboveTheNumberIsCounted(t *testing.T) {
-	w, a, b := pair(t)
-	a.spend(1)
-	w.settle()
-	a.closed(b)
-	a.down(b)
-	a.spend(2)
-	a.spend(3)
-	w.skip(a.cfg.PartitionMemory + 1)
+	w, a, b := newPair(t)
+	a.consume(1)
+	w.runUntilIdle()
+	a.closeStream(b)
+	a.markDead(b)
+	a.consume(2)
+	a.consume(3)
+	w.advanceClock(a.cfg.PartitionMemory + 1)
 	a.tick() // b's cursor is forgotten, and with it drains 2 and 3
 	if entries, _ := a.Size(); entries != 0 {
 		t.Fatalf("got %d entries in the log, want 0", entries)
 	}
-	a.up(b)
-	a.open(b)
-	w.settle()
+	a.markAlive(b)
+	a.openStream(b)
+	w.runUntilIdle()
 	if n, _ := b.Number(a.id); n != 3 || b.Lost() != 2 {
 		t.Errorf("got number %d, lost %d; want 3, 2", n, b.Lost())
 	}
@@ -176,15 +176,15 @@ func TestStartAboveTheNumberIsCounted(t *testing.T) {
 // A START below the receiver's applied sequence number is rejected, because log records would be applied
 // twice.
 func TestStartBelowTheNumberIsRefused(t *testing.T) {
-	w, a, b := pair(t)
-	a.spend(1)
-	w.settle()
-	a.closed(b)
-	a.open(b)
-	w.handAll(w.take(kind(a, kindHello)))
-	nonce := w.take(kind(b, kindWelcome))[0].frame().header.nonce
+	w, a, b := newPair(t)
+	a.consume(1)
+	w.runUntilIdle()
+	a.closeStream(b)
+	a.openStream(b)
+	w.deliverAll(w.intercept(sentBy(a, kindHello)))
+	nonce := w.intercept(sentBy(b, kindWelcome))[0].frame().header.nonce
 	h := header{kindStart, a.id, b.id, a.link(b.id).session, nonce}
-	w.hand(packet{a, b, encodeFrame(h, &start{Numbers: []uint64{0}, Parts: 1, Sent: w.now})})
+	w.deliver(packet{a, b, encodeFrame(h, &start{Numbers: []uint64{0}, Parts: 1, Sent: w.now})})
 	if n, _ := b.Number(a.id); n != 1 || b.Heard() || len(w.wire) > 0 {
 		t.Errorf("got number %d, heard %v, answers %v; want 1, false, none", n, b.Heard(), w.wire)
 	}
@@ -194,21 +194,21 @@ func TestStartBelowTheNumberIsRefused(t *testing.T) {
 // unless it is the only one.
 func TestUnreachableMembersArePassedOver(t *testing.T) {
 	w := newWorld(t)
-	a, b, c := w.born("a"), w.born("b"), w.born("c")
-	a.up(b)
-	a.up(c)
-	b.up(a)
-	c.up(a)
+	a, b, c := w.addNode("a"), w.addNode("b"), w.addNode("c")
+	a.markAlive(b)
+	a.markAlive(c)
+	b.markAlive(a)
+	c.markAlive(a)
 	for _, step := range []struct {
 		what string
 		do   func()
 		want bool
 	}{
 		{"two that are silent", func() {}, false},
-		{"and stay so", func() { w.skip(a.cfg.JoinTimeout + 1) }, false},
-		{"one that is heard", func() { b.open(a); w.pass(10 * ms) }, true},
-		{"the other dead and back", func() { a.down(c); a.up(c) }, false},
-		{"but silent", func() { w.skip(a.cfg.JoinTimeout + 1) }, true},
+		{"and stay so", func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, false},
+		{"one that is heard", func() { b.openStream(a); w.runFor(10 * ms) }, true},
+		{"the other dead and back", func() { a.markDead(c); a.markAlive(c) }, false},
+		{"but silent", func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, true},
 	} {
 		step.do()
 		if got := a.Ledger.Heard(w.now); got != step.want {
@@ -219,9 +219,9 @@ func TestUnreachableMembersArePassedOver(t *testing.T) {
 
 // News is as old as it was when its charges were applied, not when it came.
 func TestWhatApplyingTookCounts(t *testing.T) {
-	w, a, b := pair(t)
-	b.open(a)
-	w.pass(10 * ms)
+	w, a, b := newPair(t)
+	b.openStream(a)
+	w.runFor(10 * ms)
 	before := a.Links(w.now)[0].LagMax
 	a.Took(w.now, 3*ms)
 	a.Took(w.now, ms)
@@ -233,20 +233,20 @@ func TestWhatApplyingTookCounts(t *testing.T) {
 // A peer comes back after its cursor was given up, and before it has forgotten our
 // number: the new session must be newer to it than the ones it knows.
 func TestSessionsGoOnAfterACursorIsFreed(t *testing.T) {
-	w, a, b := pair(t)
+	w, a, b := newPair(t)
 	for range 3 {
-		a.closed(b)
-		a.open(b)
-		w.settle()
+		a.closeStream(b)
+		a.openStream(b)
+		w.runUntilIdle()
 	}
-	a.down(b)
-	w.skip(a.cfg.PartitionMemory + 1)
+	a.markDead(b)
+	w.advanceClock(a.cfg.PartitionMemory + 1)
 	a.tick()
-	a.up(b)
-	a.open(b)
-	w.settle()
-	a.spend(4)
-	w.settle()
+	a.markAlive(b)
+	a.openStream(b)
+	w.runUntilIdle()
+	a.consume(4)
+	w.runUntilIdle()
 	if n, _ := b.Number(a.id); n != 1 || !a.Quiet() {
 		t.Errorf("got number %d, quiet %v: the link is dead", n, a.Quiet())
 	}

@@ -5,23 +5,23 @@ import "testing"
 // Frames that cannot be applied because of a gap do not reset the replication lag. It grows until
 // the applied sequence number advances.
 func TestOverdue(t *testing.T) {
-	w, a, b := pair(t)
+	w, a, b := newPair(t)
 	look := func() LinkStats { return b.Links(w.now)[0] }
-	a.spend(1)
-	w.settle()
+	a.consume(1)
+	w.runUntilIdle()
 	if s := look(); s.Overdue != 0 {
 		t.Errorf("got news overdue for %d in step", s.Overdue)
 	}
 	start := w.now
 	for range 28 { // less than Timeout
-		w.skip(50 * ms)
-		a.spend(1)
+		w.advanceClock(50 * ms)
+		a.consume(1)
 		a.tick()
-		w.handAll(w.take(func(p packet) bool { // all but the batch that b waits for
+		w.deliverAll(w.intercept(func(p packet) bool { // all but the batch that b waits for
 			f := p.frame()
 			return p.from == a && (f.batch == nil || f.batch.From > b.sources[a.id].cursor)
 		}))
-		w.takeAll()
+		w.interceptAll()
 	}
 	s := look()
 	if want := w.now - start - a.cfg.Keepalive; s.Overdue != want || s.Lag < want || s.LagMax < want {
@@ -30,8 +30,8 @@ func TestOverdue(t *testing.T) {
 	if s.HeardAt < start+1000*ms {
 		t.Errorf("last heard after %d: the test cut more than it should", s.HeardAt-start)
 	}
-	w.auto = true
-	w.pass(2000 * ms)
+	w.autoRedial = true
+	w.runFor(2000 * ms)
 	if s := look(); s.Overdue != 0 || s.Lag > 2000*ms {
 		t.Errorf("got overdue %d, lag %d once the number has moved", s.Overdue, s.Lag)
 	}
@@ -40,14 +40,14 @@ func TestOverdue(t *testing.T) {
 // A member that was never heard of is overdue from when it came up, again after a death.
 func TestOverdueFromTheStart(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.born("a"), w.born("b")
+	a, b := w.addNode("a"), w.addNode("b")
 	for range 2 {
-		a.up(b)
-		w.skip(3000 * ms)
-		a.up(b)
+		a.markAlive(b)
+		w.advanceClock(3000 * ms)
+		a.markAlive(b)
 		if s := a.Links(w.now)[0]; s.Overdue != 3000*ms-a.cfg.Keepalive || s.LagMax != s.Overdue {
 			t.Errorf("got overdue %d, lag %d after 3 s of silence", s.Overdue, s.LagMax)
 		}
-		a.down(b)
+		a.markDead(b)
 	}
 }

@@ -17,7 +17,7 @@ var joinMessages = map[string]func(t *rapid.T) (want frame, data []byte){
 		return frame{header: h, holding: &m, sent: m.Sent}, encodeFrame(h, &m)
 	},
 	"want": func(t *rapid.T) (frame, []byte) {
-		m := want{rapid.Uint64().Draw(t, "ask"), rapid.IntRange(0, Chunks-1).Draw(t, "chunk"), small20.Draw(t, "have"), rapid.Bool().Draw(t, "again"), uints.Draw(t, "holders")}
+		m := want{rapid.Uint64().Draw(t, "ask"), rapid.IntRange(0, Chunks-1).Draw(t, "chunk"), smallInts.Draw(t, "have"), rapid.Bool().Draw(t, "again"), uints.Draw(t, "holders")}
 		h := drawHeader(t, kindWant)
 		return frame{header: h, want: &m}, encodeFrame(h, &m)
 	},
@@ -44,7 +44,7 @@ func encodeChunk(h header, m *chunk, body []byte) []byte {
 }
 
 // normalJoin is f with no difference between nil and empty.
-func normalJoin(f frame) frame {
+func normalizeJoin(f frame) frame {
 	switch {
 	case f.want != nil:
 		m := *f.want
