@@ -2,7 +2,8 @@ package gossip
 
 import "fmt"
 
-// spendSome is a definition, a record, or a drain of buckets and windows.
+// logRandomUpdate makes a random node log a definition, a hold or ban, or a flush of bucket and window
+// deltas.
 func (r *randomRun) logRandomUpdate() {
 	n := r.randomNode()
 	if r.rand.IntN(10) == 0 {
@@ -32,7 +33,7 @@ func (r *randomRun) logRandomUpdate() {
 	n.append(entries)
 }
 
-// putSome is a ban or the end of one, or a hold opened or settled, by anyone.
+// putRandomRecord makes n set or lift a ban, open a hold, or settle any node's hold.
 func (r *randomRun) putRandomRecord(n *node) {
 	until := n.time() + r.rand.Int64N(3000*ms)
 	if r.rand.IntN(2) == 0 {

@@ -32,7 +32,7 @@ func TestNewIncarnationFreesTheOldCursor(t *testing.T) {
 			t.Errorf("late %v: got %d cursors and %d entries, want 1 and 0", late, len(a.links), entries)
 		}
 		if !hasSums(c.appliedFrom[a.id].sums, 1, 2, 3) {
-			t.Errorf("late %v: the new incarnation got %v", late, c.appliedFrom[a.id].sums)
+			t.Errorf("late %v: the new incarnation got %v, want 1, 2 and 3", late, c.appliedFrom[a.id].sums)
 		}
 	}
 }
@@ -54,11 +54,11 @@ func TestOldCursorStaysUntilTheNewIncarnationSpeaks(t *testing.T) {
 	a.openStream(b)
 	w.runUntilIdle()
 	if n, _ := b.Number(a.id); n != 1 || b.Lost() != 0 {
-		t.Errorf("the old one after all: got number %d, lost %d; want 1, 0", n, b.Lost())
+		t.Errorf("after the old incarnation returned: got applied number %d, lost %d; want 1, 0", n, b.Lost())
 	}
 }
 
-// maps3 reports whether keys 0, 1, 2 have these sums.
+// hasSums reports whether key i of limit 1 has the sum want[i], for each i.
 func hasSums(sums map[windowKey]int64, want ...int64) bool {
 	for i, v := range want {
 		if sums[bucketKey(1, uint64(i))] != v {
@@ -68,7 +68,8 @@ func hasSums(sums map[windowKey]int64, want ...int64) bool {
 	return true
 }
 
-// A goodbye frees the cursor at once; the number is kept, for what is still under way.
+// GOODBYE frees the peer's cursor at once. Its applied number is kept, so that a batch still in flight is not
+// applied twice.
 func TestGoodbyeFreesAtOnce(t *testing.T) {
 	w, a, b := newPair(t)
 	b.openStream(a)
@@ -85,6 +86,6 @@ func TestGoodbyeFreesAtOnce(t *testing.T) {
 	}
 	w.deliverAll(late)
 	if n, _ := a.Number(b.id); n != 1 || len(a.deltas) != 1 {
-		t.Errorf("got number %d and %d charges, want 1 and 1", n, len(a.deltas))
+		t.Errorf("got applied number %d and %d deltas, want 1 and 1", n, len(a.deltas))
 	}
 }

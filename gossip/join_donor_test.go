@@ -8,7 +8,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// wide spends on a key of every eighth chunk.
+// consumeOnEightKeys logs one flush with amount events on each of eight keys, one in every eighth chunk.
 func (n *node) consumeOnEightKeys(amount int64) {
 	var entries []Entry
 	for c := 0; c < Chunks; c += 8 {
@@ -18,8 +18,8 @@ func (n *node) consumeOnEightKeys(amount int64) {
 	n.append(entries)
 }
 
-// cluster returns ready nodes whose usage has been replicated. Each sends a joining node eight chunks at a
-// time.
+// newCluster returns ready nodes whose usage has been replicated. They have consumed 8×1, 8×2, 8×3… events.
+// Each sends a joining node eight chunks at a time.
 func newCluster(w *world, nodes int, change ...func(*Config)) (all []*node) {
 	w.autoRedial = true
 	for i := range nodes {
@@ -35,7 +35,8 @@ func newCluster(w *world, nodes int, change ...func(*Config)) (all []*node) {
 	return all
 }
 
-// loaded advances time by 1 ms until n has the given number of chunks, or is ready.
+// runUntilChunks runs in steps of 1 ms until n has loaded the given number of chunks, or is ready. It calls
+// each before every step.
 func (w *world) runUntilChunks(n *node, chunks int, each func()) {
 	w.t.Helper()
 	for range 20_000 {
@@ -45,25 +46,27 @@ func (w *world) runUntilChunks(n *node, chunks int, each func()) {
 		each()
 		w.runFor(ms)
 	}
-	w.t.Fatalf("%s has %d chunks of %d", n.name, n.Loaded(), chunks)
+	w.t.Fatalf("%s has %d chunks, want %d", n.name, n.Loaded(), chunks)
 }
 
-// same checks that all have the same of each key, and that this is what was spent.
+// checkConverged checks that the nodes agree on every key, and count want events in total. They must be
+// ready, with all sessions established, all logs acknowledged and nothing lost.
 func (w *world) checkConverged(want int64, nodes ...*node) {
 	w.t.Helper()
 	for _, n := range nodes {
 		counts, first := n.counts(), nodes[0].counts()
 		for hash, v := range first {
 			if counts[hash] != v {
-				w.t.Errorf("%s has %d of key %x, %s %d", n.name, counts[hash], hash, nodes[0].name, v)
+				w.t.Errorf("%s counts %d on key %x, want the same as %s: %d", n.name, counts[hash], hash, nodes[0].name, v)
 			}
 		}
 		if got := n.sum(); got != want || n.Joining() || n.Lost() > 0 || !n.Quiet() || !n.Heard() {
-			w.t.Errorf("%s has %d of %d, joining %v, lost %d, quiet %v, hears all %v", n.name, got, want, n.Joining(), n.Lost(), n.Quiet(), n.Heard())
+			w.t.Errorf("%s: got %d events, want %d; got joining %v, lost %d, quiet %v, all sessions established %v; want false, 0, true, true", n.name, got, want, n.Joining(), n.Lost(), n.Quiet(), n.Heard())
 		}
 	}
 }
 
+// donorOf returns n's current donor among all, or nil if it has none.
 func (n *node) donorOf(all []*node) *node {
 	if n.join == nil || n.join.donor == 0 {
 		return nil
@@ -80,7 +83,7 @@ func (n *node) donors() (donors []uint64) {
 	return slices.Compact(donors)
 }
 
-// all returns the sequence numbers from which each origin retains its log for the joining node.
+// retainedNumbers returns the sequence numbers from which each origin retains its log for the joining node.
 func (n *node) retainedNumbers() (numbers []originSeq) {
 	for _, origin := range n.origins() {
 		numbers = append(numbers, originSeq{origin, seqNum{seqKnown, n.sources[origin].retainedFrom}, 0})
@@ -88,11 +91,11 @@ func (n *node) retainedNumbers() (numbers []originSeq) {
 	return numbers
 }
 
-// The donor dies at any point of the transfer. The joining node is told so or detects it, and another
-// donor sends the rest. All nodes keep taking, so each chunk continues from its own sequence numbers.
+// If the donor dies at any point of the transfer, another donor sends the rest, whether or not membership
+// reports the death. All nodes keep consuming, so each chunk continues from its own sequence numbers.
 func TestDonorDiesHalfWay(t *testing.T) {
 	testkit.Long(t)
-	for _, told := range []bool{true, false} {
+	for _, deathReported := range []bool{true, false} {
 		for at := 8; at < Chunks; at += 8 {
 			w := newWorld(t)
 			all := newCluster(w, 3)
@@ -106,7 +109,7 @@ func TestDonorDiesHalfWay(t *testing.T) {
 			donor := n.donorOf(all)
 			w.crash(donor)
 			all = slices.DeleteFunc(all, func(m *node) bool { return m == donor })
-			if told {
+			if deathReported {
 				n.closeStream(donor)
 				n.markDead(donor)
 			}
@@ -121,13 +124,13 @@ func TestDonorDiesHalfWay(t *testing.T) {
 				}
 			})
 			if n.join != nil || n.missing > 0 {
-				t.Fatalf("at %d: joining %v, %d chunks missing", at, n.Joining(), n.missing)
+				t.Fatalf("at %d: joining %v, %d chunks missing; want false, 0", at, n.Joining(), n.missing)
 			}
 			if got := len(n.donors()); got != 2 {
-				t.Errorf("at %d: %d donors have given something", at, got)
+				t.Errorf("at %d: got chunks from %d donors, want 2", at, got)
 			}
 			if n.sources[all[0].id].applied.each == nil {
-				t.Error("all chunks have one number of a log: nothing was tried")
+				t.Error("setup: all chunks have the same applied number, want different ones")
 			}
 			for _, m := range append(all, n) {
 				m.closeStream(donor)
@@ -139,9 +142,9 @@ func TestDonorDiesHalfWay(t *testing.T) {
 	}
 }
 
-// A joining node survives an invalid chunk from a donor that has left gracefully, and whose link is
-// therefore gone.
-func TestDonorSaysGoodbyeAndNonsense(t *testing.T) {
+// A joining node survives an invalid chunk from a donor that has left gracefully, and whose link is therefore
+// gone.
+func TestInvalidChunkFromDonorThatLeft(t *testing.T) {
 	w := newWorld(t)
 	all := newCluster(w, 2)
 	n := w.addNode("n", joins(false))
@@ -158,7 +161,7 @@ func TestDonorSaysGoodbyeAndNonsense(t *testing.T) {
 	}
 	n.collect()
 	if n.donorOf(all) == donor {
-		t.Error("it is still asked")
+		t.Error("the node that left is still the donor, want another")
 	}
 	w.runUntilChunks(n, Chunks, func() {})
 	w.runFor(1000 * ms)
@@ -167,16 +170,16 @@ func TestDonorSaysGoodbyeAndNonsense(t *testing.T) {
 
 // If a donor's response is invalid or too large, the joining node tries another donor instead of
 // repeating the request.
-func TestDonorGivesTooMuch(t *testing.T) {
-	for name, answer := range map[string]func(*node, header) []byte{
-		"nonsense": func(n *node, h header) []byte {
+func TestInvalidResponseChangesTheDonor(t *testing.T) {
+	for name, response := range map[string]func(*node, header) []byte{
+		"malformed rows": func(n *node, h header) []byte {
 			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, []byte{0xc0})
 		},
 		"a key of another chunk": func(n *node, h header) []byte {
 			body := encodeRows(0, nil, []Row{{Limit: 1, Hash: 1}}, nil, 1000)[0]
 			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, body)
 		},
-		"without end": func(n *node, h header) []byte {
+		"endless parts": func(n *node, h header) []byte {
 			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Part: len(n.join.transfer.bodies), Parts: 1 << 20}, make([]byte, 1<<20))
 		},
 	} {
@@ -187,30 +190,30 @@ func TestDonorGivesTooMuch(t *testing.T) {
 		w.runUntilChunks(n, 8, func() {})
 		donor := n.donorOf(all)
 		w.intercept(sentBy(donor, kindChunk))
-		s, charges := n.sources[donor.id], len(n.chunks)
+		s, chunksBefore := n.sources[donor.id], len(n.chunks)
 		h := header{kindChunk, donor.id, n.id, s.session, s.nonce}
 		var err error
 		for i := 0; i < 100 && err == nil; i++ {
-			err = n.Receive(w.now, donor.id, answer(n, h))
+			err = n.Receive(w.now, donor.id, response(n, h))
 			n.collect()
 		}
-		if err == nil || len(n.chunks) > charges {
-			t.Errorf("%s: got error %v, %d chunks merged", name, err, len(n.chunks)-charges)
+		if err == nil || len(n.chunks) > chunksBefore {
+			t.Errorf("%s: got error %v, %d chunks merged; want an error and 0", name, err, len(n.chunks)-chunksBefore)
 		}
 		w.runUntilChunks(n, Chunks, func() {
-			_ = n.Receive(w.now, donor.id, answer(n, h)) // it goes on
+			_ = n.Receive(w.now, donor.id, response(n, h)) // the first donor keeps sending
 			n.collect()
 		})
 		if got := n.donors(); len(got) != 2 || n.missing > 0 {
-			t.Errorf("%s: got donors %v, %d chunks missing", name, got, n.missing)
+			t.Errorf("%s: got donors %v, %d chunks missing; want two donors and 0", name, got, n.missing)
 		}
 		w.runFor(1000 * ms)
 		w.checkConverged(8*3, append(all, n)...)
 	}
 }
 
-// Parts of an answer get lost, come twice and out of order: each counts once.
-func TestPartsOfAnAnswer(t *testing.T) {
+// Each part of a donor's response counts once, even if parts are lost, duplicated or reordered.
+func TestChunkPartsCountOnce(t *testing.T) {
 	for seed := range testkit.Seeds(t, testkit.Size(8, 40, 40)) {
 		w := newSeededWorld(t, seed)
 		all := newCluster(w, 2, func(c *Config) { c.MaxFrame, c.Window = 100, 2 })
@@ -245,7 +248,7 @@ func TestPartsOfAnAnswer(t *testing.T) {
 		w.runFor(3000 * ms)
 		w.checkConverged(8*3+60, append(all, n)...)
 		if n.missing > 0 {
-			t.Errorf("seed %d: %d chunks missing", seed, n.missing)
+			t.Errorf("seed %d: %d chunks missing, want 0", seed, n.missing)
 		}
 	}
 }
@@ -269,7 +272,7 @@ func TestJoinDeadline(t *testing.T) {
 			t.Errorf("got joining %v, %d chunks missing, want %d", n.Joining(), n.Missing(), Chunks-chunks)
 		}
 		if !slices.ContainsFunc(n.notes, func(m Note) bool { return strings.Contains(m.Text, "state transfer timed out") }) {
-			t.Errorf("got notes %v", n.notes)
+			t.Errorf("got notes %v, want one that the state transfer timed out", n.notes)
 		}
 		before := n.sum()
 		if want := int64(chunks / 8 * 6); before < want || before > 8*6 {
@@ -280,7 +283,7 @@ func TestJoinDeadline(t *testing.T) {
 		}
 		w.runFor(2000 * ms)
 		if got := n.sum() - before; got != 4*8*100 {
-			t.Errorf("heard %d since, want %d", got, 4*8*100)
+			t.Errorf("applied %d events after the timeout, want %d", got, 4*8*100)
 		}
 		w.resumeRepair()
 		if got, want := n.sum(), int64(8*6+4*8*100); got != want {

@@ -5,12 +5,12 @@ import "testing"
 // A node that became ready alone and has applied nothing keeps the sequence number zero if it joins
 // again and gets no transfer. If it reported no number, its peers would skip log records without
 // counting the loss.
-func TestTurnedNewcomerHasStillNothing(t *testing.T) {
+func TestRejoiningNodeKeepsAppliedNumberZero(t *testing.T) {
 	w := newWorld(t)
-	soon := func(first bool) func(*Config) {
+	shortJoin := func(first bool) func(*Config) {
 		return func(c *Config) { joins(first)(c); c.JoinTimeout = 100 * ms }
 	}
-	a, b := w.addNode("a", soon(true)), w.addNode("b", soon(false))
+	a, b := w.addNode("a", shortJoin(true)), w.addNode("b", shortJoin(false))
 	a.markAlive(b)
 	b.markAlive(a)
 	b.openStream(a) // and a has no stream to b: b finds no donor
@@ -23,12 +23,12 @@ func TestTurnedNewcomerHasStillNothing(t *testing.T) {
 		w.now += ms
 	}
 	if n, ok := a.Number(b.id); n != 0 || !ok || b.Joining() {
-		t.Fatalf("a is at %d of b, %v; b joins: %v", n, ok, b.Joining())
+		t.Fatalf("setup: got applied number %d, known %v, b joining %v; want 0, true, false", n, ok, b.Joining())
 	}
 	b.Closed(a.id)
 	b.openStream(a)
 	w.runFor(1000 * ms)
 	if got := a.count(); got != 5 || a.Lost() > 0 || a.Joining() {
-		t.Errorf("got %d of 5, lost %d, joining %v", got, a.Lost(), a.Joining())
+		t.Errorf("got %d events, lost %d, joining %v; want 5, 0, false", got, a.Lost(), a.Joining())
 	}
 }

@@ -2,7 +2,7 @@ package gossip
 
 import "testing"
 
-// lone is a node that was told of nobody, and has spent something long ago.
+// addStandalone starts a node that is ready without peers, and logs each amount on key 0.
 func addStandalone(w *world, name string, amounts ...int64) *node {
 	n := w.addNode(name, joins(true))
 	for _, v := range amounts {
@@ -12,7 +12,8 @@ func addStandalone(w *world, name string, amounts ...int64) *node {
 	return n
 }
 
-// old is two nodes that have known each other for so long that their logs are empty.
+// addEstablishedPair starts a cluster of two nodes that count 30 events on key 0. Their logs are already
+// empty, so only a snapshot can supply those events.
 func addEstablishedPair(w *world) (a, b *node) {
 	a, b = w.addNode("a", joins(true)), w.addNode("b", joins(false))
 	connect(a, b)
@@ -23,19 +24,20 @@ func addEstablishedPair(w *world) (a, b *node) {
 	return a, b
 }
 
-// agree checks that all are ready, have all of key 0, and have lost nothing.
+// checkCount checks that each node counts want events on key 0. It must be ready, with all sessions
+// established, its log acknowledged and nothing lost.
 func (w *world) checkCount(want int64, nodes ...*node) {
 	w.t.Helper()
 	for _, n := range nodes {
 		if got := n.count(); got != want || n.Joining() || n.Lost() > 0 || !n.Quiet() || !n.Heard() {
-			w.t.Errorf("%s has %d of %d, joining %v, lost %d, quiet %v, hears all %v", n.name, got, want, n.Joining(), n.Lost(), n.Quiet(), n.Heard())
+			w.t.Errorf("%s: got %d events, want %d; got joining %v, lost %d, quiet %v, all sessions established %v; want false, 0, true, true", n.name, got, want, n.Joining(), n.Lost(), n.Quiet(), n.Heard())
 		}
 	}
 }
 
-// A lone node that has told nobody anything joins the cluster that it meets, and
-// what it has spent is known there; at once: it does not wait until streams time out.
-func TestLoneNodeJoins(t *testing.T) {
+// A standalone node that has replicated nothing joins a cluster as soon as it discovers one, without waiting
+// for streams to time out. Its own usage reaches the cluster.
+func TestStandaloneNodeJoins(t *testing.T) {
 	w := newWorld(t)
 	w.autoRedial = true
 	l := addStandalone(w, "l", 1, 2)
@@ -43,13 +45,13 @@ func TestLoneNodeJoins(t *testing.T) {
 	connect(l, a, b)
 	w.runFor(100 * ms)
 	if l.Joining() || l.missing > 0 {
-		t.Errorf("after 100 ms: joining %v, %d chunks missing", l.Joining(), l.missing)
+		t.Errorf("after 100 ms: joining %v, %d chunks missing; want false, 0", l.Joining(), l.missing)
 	}
 	w.runFor(3000 * ms)
 	w.checkCount(33, l, a, b)
 	for _, n := range []*node{a, b} {
 		if len(n.chunks) > 0 && n == a {
-			t.Errorf("%s has turned newcomer", n.name)
+			t.Errorf("%s received a state transfer, want none for the cluster's first node", n.name)
 		}
 	}
 }
@@ -79,13 +81,13 @@ func TestNewcomerIsHeldForAtOnce(t *testing.T) {
 	w.runFor(300 * ms)
 	w.checkCount(13, l, n)
 	if len(l.chunks) == 0 {
-		t.Error("the lone node has not joined")
+		t.Error("the standalone node received no snapshot, want a state transfer")
 	}
 }
 
-// A lone node that has sent or applied a delta does not join: clusters
-// formed apart exchange what their logs hold, and nothing is doubled.
-func TestLoneNodeThatToldSomebody(t *testing.T) {
+// A node that has sent or applied a delta does not join again. Clusters that formed separately exchange what
+// their logs still have, and count nothing twice.
+func TestSeparateClustersDoNotJoinAgain(t *testing.T) {
 	w := newWorld(t)
 	w.autoRedial = true
 	l := addStandalone(w, "l", 1, 2)
@@ -101,17 +103,17 @@ func TestLoneNodeThatToldSomebody(t *testing.T) {
 	w.runFor(5000 * ms)
 	for _, n := range w.nodes() {
 		if got := n.count(); got < 300 || got > 333 || n.Joining() || !n.Quiet() {
-			t.Errorf("%s has %d, joining %v, quiet %v", n.name, got, n.Joining(), n.Quiet())
+			t.Errorf("%s has %d, joining %v, quiet %v; want 300 to 333, false, true", n.name, got, n.Joining(), n.Quiet())
 		}
 	}
 	if len(l.chunks) > 0 || len(m.chunks) != chunks {
-		t.Error("nodes of a cluster have joined anew")
+		t.Errorf("got %d and %d new snapshots, want none", len(l.chunks), len(m.chunks)-chunks)
 	}
 }
 
 // Two ready standalone nodes discover each other, and each joins the other. That terminates: the one with
 // the lower name is ready first.
-func TestTwoLoneNodesMeet(t *testing.T) {
+func TestTwoStandaloneNodesConverge(t *testing.T) {
 	for delay := range int64(30) {
 		w := newWorld(t)
 		w.autoRedial = true

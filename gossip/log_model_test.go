@@ -75,6 +75,7 @@ func TestLogMatchesModel(t *testing.T) {
 	})
 }
 
+// checkBatchUsage checks that the bodies of a batch have the same usage per key as want.
 func checkBatchUsage(t *rapid.T, bodies [][]byte, want []Entry) {
 	missing := map[windowKey]int64{}
 	for _, e := range want {

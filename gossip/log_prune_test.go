@@ -23,8 +23,8 @@ func crashedPeer() (g *Ledger, now *int64) {
 	return g, now
 }
 
-// Each kind of update is made once a second for hours, and ends within a minute. A further peer
-// crashes every hour.
+// The log that is retained for crashed peers does not grow with time. Each kind of update is made once a
+// second for hours, and ends within a minute. A further peer crashes every hour.
 func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
 	testkit.Long(t)
 	reset := func(g *Ledger, now int64, e Entry) {
@@ -93,7 +93,7 @@ func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
 				g.Tick(*now)
 			}
 			if _, bytes := g.Size(); bytes > 8192 {
-				t.Errorf("the log has %d bytes an hour after the last update", bytes)
+				t.Errorf("the log has %d bytes an hour after the last update, want at most 8192", bytes)
 			}
 		})
 	}
@@ -110,7 +110,7 @@ func TestSilentOriginKeepsNoBuffers(t *testing.T) {
 	w.advanceClock(hour)
 	b.tick()
 	if len(s.parts.bodies) > 0 || len(s.announced) > 0 {
-		t.Errorf("kept %d parts and %d definitions", len(s.parts.bodies), len(s.announced))
+		t.Errorf("kept %d parts and %d definitions, want none", len(s.parts.bodies), len(s.announced))
 	}
 	b.markAlive(a)
 	a.openStream(b)

@@ -32,7 +32,7 @@ func TestInvalidResetIsRejected(t *testing.T) {
 		s := &segment{}
 		s.resets.add(r)
 		if _, err := decodeBody(encodeBodies(s, nil, 4096)[0], func(Entry) {}); err == nil {
-			t.Errorf("decoded %+v", r)
+			t.Errorf("decoded %+v, want an error", r)
 		}
 	}
 }

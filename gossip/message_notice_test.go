@@ -4,6 +4,7 @@ import "testing"
 
 func withNotices(c *Config) { c.Notices = true }
 
+// notify sends m a notice that must follow all of n's current log.
 func (n *node) notify(m *node, text string) {
 	n.Notify(n.time(), m.id, n.Head(), []byte(text))
 	n.collect()
@@ -52,6 +53,6 @@ func TestOlderPeerIsNeitherNotifiedNorAwaited(t *testing.T) {
 	w.connectAll()
 	w.runUntilIdle()
 	if a.notify(b, "text"); len(w.wire) != 0 || !a.Quiet() {
-		t.Errorf("sent %d frames, quiet is %t", len(w.wire), a.Quiet())
+		t.Errorf("sent %d frames, quiet is %t; want 0, true", len(w.wire), a.Quiet())
 	}
 }

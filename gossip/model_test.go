@@ -8,33 +8,32 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// weather is what may happen in a random run.
+// faultProfile sets the faults and the configuration of a random run.
 type faultProfile struct {
 	name           string
-	lossPercent    int // of a hundred frames
-	mayLoseRecords bool
+	lossPercent    int  // of the frames
+	mayLoseRecords bool // adds false deaths and long pauses, after which log records may be lost
 	config         func(*Config)
 }
 
 var faultProfiles = []faultProfile{
-	{"fair", 0, false, func(*Config) {}},
-	{"stormy", 20, false, func(*Config) {}},
-	{"stormy without repair", 20, false, func(c *Config) { c.Repairs = false }},
+	{"no frame loss", 0, false, func(*Config) {}},
+	{"frame loss", 20, false, func(*Config) {}},
+	{"frame loss without repair", 20, false, func(c *Config) { c.Repairs = false }},
 	{"small frames", 10, false, func(c *Config) { c.MaxFrame, c.Window = 150, 4 }},
-	{"forgetful", 10, true, func(c *Config) { c.PartitionMemory, c.Timeout = 2000*ms, 500*ms }},
-	{"cramped", 10, true, func(c *Config) { c.MaxBytes, c.MaxFrame, c.PartitionMemory, c.MaxRecords = 6000, 150, 5000*ms, 12 }},
+	{"short partition memory", 10, true, func(c *Config) { c.PartitionMemory, c.Timeout = 2000*ms, 500*ms }},
+	{"small log and register", 10, true, func(c *Config) { c.MaxBytes, c.MaxFrame, c.PartitionMemory, c.MaxRecords = 6000, 150, 5000*ms, 12 }},
 }
 
-// Delivery is exactly-once. Whatever the network does, loss, duplicates, reordering, frames
-// from long ago, broken sessions, false deaths, crashes and new incarnations, every drain
-// is applied once or counted as lost; and where nothing was forgotten nor fell off a log
-// nothing is lost. The oracle in world checks each receipt; here the end is checked.
+// Every log record is applied exactly once or counted as lost, despite lost, duplicated, reordered and
+// replayed frames, broken sessions, false deaths and restarts. Nothing is lost unless a node forgets a peer
+// or its log overflows. The world's oracle checks each frame, and play checks the final state.
 func TestRandomRuns(t *testing.T) {
 	seeds := testkit.Size(5, 100, 120)
-	for _, kind := range faultProfiles {
-		t.Run(kind.name, func(t *testing.T) {
+	for _, profile := range faultProfiles {
+		t.Run(profile.name, func(t *testing.T) {
 			for seed := range testkit.Seeds(t, seeds) {
-				if lost := newRun(t, seed, kind).play(); lost > 0 && !kind.mayLoseRecords {
+				if lost := newRun(t, seed, profile).play(); lost > 0 && !profile.mayLoseRecords {
 					t.Errorf("got %d log records lost, want none", lost)
 				}
 			}
@@ -42,22 +41,22 @@ func TestRandomRuns(t *testing.T) {
 	}
 }
 
-// Hostile runs reach the loss of log records. As few as one in a hundred does, so the search starts
-// at a seed that is known to.
+// The profiles that may lose log records do reach that case. As few as one run in a hundred does, so the
+// search starts at a seed that is known to.
 func TestHostileRunsLoseRecords(t *testing.T) {
 	const first, tries = 55, 120
-	for _, kind := range faultProfiles {
-		if !kind.mayLoseRecords {
+	for _, profile := range faultProfiles {
+		if !profile.mayLoseRecords {
 			continue
 		}
-		t.Run(kind.name, func(t *testing.T) {
+		t.Run(profile.name, func(t *testing.T) {
 			for i := range uint64(tries) {
 				t.Log("seed", first+i)
-				if newRun(t, first+i, kind).play() > 0 {
+				if newRun(t, first+i, profile).play() > 0 {
 					return
 				}
 			}
-			t.Errorf("got no log records lost in %d runs", tries)
+			t.Errorf("got no log records lost in %d runs, want some", tries)
 		})
 	}
 }
@@ -97,14 +96,16 @@ func TestRunsRepeat(t *testing.T) {
 	}
 }
 
+// randomRun is a world in which updates and faults happen at random.
 type randomRun struct {
 	*world
 	faultProfile
-	pastFrames []packet // delivered, and perhaps once more
+	pastFrames []packet // a sample of earlier frames, to replay
 }
 
-func newRun(t *testing.T, seed uint64, kind faultProfile) *randomRun {
-	r := &randomRun{world: newSeededWorld(t, seed), faultProfile: kind}
+// newRun returns a run with two to four nodes that have sent each other HELLO.
+func newRun(t *testing.T, seed uint64, profile faultProfile) *randomRun {
+	r := &randomRun{world: newSeededWorld(t, seed), faultProfile: profile}
 	r.autoRedial = true
 	r.windowExpired = func(k windowKey) bool { return r.now-k.start > 3*k.per }
 	for i := range 2 + r.rand.IntN(3) {
@@ -114,7 +115,7 @@ func newRun(t *testing.T, seed uint64, kind faultProfile) *randomRun {
 	return r
 }
 
-// enter gives birth to a node with a clock of its own.
+// addSkewedNode starts a node whose monotonic clock has a random offset.
 func (r *randomRun) addSkewedNode(name string) *node {
 	n := r.addNode(name, r.config, func(c *Config) { c.Expired = func(e Entry) bool { return e.Per != 0 && r.windowExpired(keyOf(e)) } })
 	n.clock = r.rand.Int64N(1e12)
@@ -124,7 +125,7 @@ func (r *randomRun) addSkewedNode(name string) *node {
 
 func (r *randomRun) randomNode() *node { ns := r.nodes(); return ns[r.rand.IntN(len(ns))] }
 
-// two are two different nodes.
+// randomPair returns two different live nodes.
 func (r *randomRun) randomPair() (a, b *node) {
 	for a = r.randomNode(); b == nil || b == a; {
 		b = r.randomNode()
@@ -132,6 +133,7 @@ func (r *randomRun) randomPair() (a, b *node) {
 	return a, b
 }
 
+// step performs one random action, and usually ticks a node.
 func (r *randomRun) step() {
 	switch chance := r.rand.IntN(100); {
 	case chance < 30:
@@ -160,7 +162,8 @@ func (r *randomRun) step() {
 	}
 }
 
-// network does something to one frame.
+// deliverRandomFrame delivers, duplicates or loses one frame, sometimes out of order. It may first replay an
+// old one.
 func (r *randomRun) deliverRandomFrame() {
 	if len(r.pastFrames) > 0 && r.rand.IntN(20) == 0 {
 		r.deliver(r.pastFrames[r.rand.IntN(len(r.pastFrames))])
@@ -186,7 +189,7 @@ func (r *randomRun) deliverRandomFrame() {
 	}
 }
 
-// misfortune is a false death, or a crash and a new process of that name.
+// failRandomNode wrongly declares a node dead, or crashes it and restarts it under the same name.
 func (r *randomRun) failRandomNode() {
 	a, b := r.randomPair()
 	if r.mayLoseRecords && r.rand.IntN(2) == 0 {
@@ -195,20 +198,20 @@ func (r *randomRun) failRandomNode() {
 		return
 	}
 	r.crash(b)
-	heir := r.addSkewedNode(b.name)
+	restarted := r.addSkewedNode(b.name)
 	for _, n := range r.nodes() {
-		if n != heir {
+		if n != restarted {
 			n.closeStream(b)
-			heir.markAlive(n)
+			restarted.markAlive(n)
 			if r.rand.IntN(2) == 0 {
 				n.markDead(b)
-				n.markAlive(heir)
+				n.markAlive(restarted)
 			} else {
-				n.markAlive(heir)
+				n.markAlive(restarted)
 				n.markDead(b)
 			}
-			n.openStream(heir)
-			heir.openStream(n)
+			n.openStream(restarted)
+			restarted.openStream(n)
 		}
 	}
 }

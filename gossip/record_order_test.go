@@ -15,7 +15,7 @@ func TestRecordNewerThanIsStrict(t *testing.T) {
 	for i, a := range ascending {
 		for j, b := range ascending {
 			if got := a.NewerThan(&b); got != (i > j) {
-				t.Errorf("(%d, %d, %q).NewerThan(%d, %d, %q) = %v", a.Version, a.Writer, a.Label, b.Version, b.Writer, b.Label, got)
+				t.Errorf("(%d, %d, %q).NewerThan(%d, %d, %q) = %v, want %v", a.Version, a.Writer, a.Label, b.Version, b.Writer, b.Label, got, i > j)
 			}
 		}
 	}

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// All live definitions follow each START, the newest of each, in a few parts if
-// they need them.
+// Every START carries the newest version of each definition, in several parts if necessary.
 func TestDefinitionsFollowEachStart(t *testing.T) {
 	small := func(c *Config) { c.MaxFrame = 100 }
 	w := newWorld(t)
@@ -22,7 +21,7 @@ func TestDefinitionsFollowEachStart(t *testing.T) {
 	}
 	slices.Reverse(want)
 	if a.Head() != 20 {
-		t.Errorf("got %d drains, want one for each change: 20", a.Head())
+		t.Errorf("got %d log records, want one for each change: 20", a.Head())
 	}
 	w.connectAll()
 	for range 2 {
@@ -47,7 +46,7 @@ func TestDefinitionsFollowEachStart(t *testing.T) {
 	}
 }
 
-// A START that arrives once more must not bring back the definitions of its time.
+// A duplicate of an old START does not restore the definitions that it carries.
 func TestLateStartKeepsNewerDefinitions(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.addNode("a"), w.addNode("b")

@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// What happens to a received ban depends on whether its version is a time (timed), whether it is too old to
+// accept (outlived), and what the register and the archive have.
 func TestBanFactsStep(t *testing.T) {
 	for _, c := range []struct {
 		facts banFacts
@@ -33,6 +35,8 @@ const (
 	banNow  = 3_600_000 * ms // a ban that ended at 0 is outlived by then
 )
 
+// The removal of a ban wins over the older ban in either order of arrival, even long afterwards. A node that
+// gets the ban last logs the removal again, if its register has capacity.
 func TestMergeBan(t *testing.T) {
 	removal := Record{Kind: RecordBan, Version: banWall + 1}
 	long := Record{Kind: RecordBan, Version: banWall, Open: true, Until: 2 * banNow}
@@ -87,6 +91,8 @@ func TestRemovalOfUnknownBanIsOnlyArchived(t *testing.T) {
 	}
 }
 
+// An automatic ban gets a version below that of any operator's ban, unless it replaces one. At the bound on
+// automatic bans, a new key is refused but a known one can be renewed.
 func TestAutomaticBans(t *testing.T) {
 	g := New(Config{Incarnation: 1, MaxRecords: 4})
 	ban := func(hash uint64) Record { return Record{Kind: RecordBan, Hash: hash, Open: true, Until: banNow} }
@@ -104,7 +110,7 @@ func TestAutomaticBans(t *testing.T) {
 		accepted := g.PutAutomaticBan(0, banWall, r)
 		r, _ = g.Record(r.Key())
 		if accepted != (c.version != 0) || r.Version != c.version || r.onlyAutomatic() != c.onlyAutomatic {
-			t.Errorf("%+v: accepted %t, stored %+v", c, accepted, r)
+			t.Errorf("want %+v; got accepted %t, stored %+v", c, accepted, r)
 		}
 	}
 }
@@ -124,6 +130,7 @@ func withBanArchive() *Ledger {
 	return New(Config{Incarnation: 1, MaxRecords: 30, MaxMemory: 2 * banNow, Memory: func() int64 { return 0 }})
 }
 
+// banHashes returns the keys of all bans, including archived ones.
 func banHashes(g *Ledger) (hashes []uint64) {
 	for _, r := range g.Records(RecordBan) {
 		hashes = append(hashes, r.Hash)
@@ -181,7 +188,7 @@ func TestOnlyOperatorsBansAreArchived(t *testing.T) {
 	g.Restore(0, Record{Kind: RecordHold, Version: maxVersion})
 	g.expireRecords(banNow)
 	if got := g.Records(RecordBan); len(got) != 0 {
-		t.Errorf("archived %+v", got)
+		t.Errorf("archived %+v, want nothing", got)
 	}
 	if g.PutBan(banNow, banWall, numberedHold(1)) {
 		t.Error("PutBan accepted a hold")
@@ -206,6 +213,8 @@ func TestOldRemovalDoesNotLiftACounterBan(t *testing.T) {
 	}
 }
 
+// An automatic ban counts towards its bound even if it replaces an operator's ban, and stops counting once it
+// has expired.
 func TestAutomaticBansAtTheirBound(t *testing.T) {
 	g := New(Config{Incarnation: 1, MaxRecords: 2})
 	manual := Record{Kind: RecordBan, Hash: 1, Open: true, Until: 2 * banNow}

@@ -21,7 +21,7 @@ func TestExpiredRecordsFreeTheirMemory(t *testing.T) {
 	full := liveHeap() - empty
 	g.expireRecords(24 * hour)
 	if left := liveHeap() - empty; left > full/20 {
-		t.Errorf("%d of %d bytes are left", left, full)
+		t.Errorf("%d of %d bytes are left, want at most a twentieth", left, full)
 	}
 	runtime.KeepAlive(g)
 }

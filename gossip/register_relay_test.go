@@ -2,7 +2,7 @@ package gossip
 
 import "testing"
 
-// three are a, b and c in session with each other.
+// newTrio returns three nodes with all sessions established.
 func newTrio(t *testing.T) (w *world, a, b, c *node) {
 	w = newWorld(t)
 	a, b, c = w.addNode("a"), w.addNode("b"), w.addNode("c")
@@ -12,8 +12,8 @@ func newTrio(t *testing.T) (w *world, a, b, c *node) {
 	return w, a, b, c
 }
 
-// A node dies having told of a hold and a ban to one peer and not to another: the one tells
-// the other, once, in the sessions they have.
+// A node dies after its hold and ban have reached only one of two peers. When that peer learns of the death,
+// it relays them once, in its existing session.
 func TestRecordsOfTheDead(t *testing.T) {
 	w, a, b, c := newTrio(t)
 	a.put(a.newHold(1, 90_000*ms))
@@ -28,7 +28,7 @@ func TestRecordsOfTheDead(t *testing.T) {
 	w.advanceClock(10 * ms)
 	w.runUntilIdle()
 	if len(c.recordUpdates) != 0 || b.Head() != 0 {
-		t.Errorf("before the death is known: got %d news, %d drains; want none", len(c.recordUpdates), b.Head())
+		t.Errorf("before the death is known: got %d record updates, %d log records; want none", len(c.recordUpdates), b.Head())
 	}
 	for range 2 {
 		b.markDead(a)
@@ -37,12 +37,13 @@ func TestRecordsOfTheDead(t *testing.T) {
 		w.runUntilIdle()
 	}
 	if len(c.recordUpdates) != 2 || len(b.recordUpdates) != 2 || b.Head() != 1 || c.Head() != 0 {
-		t.Errorf("got %d and %d news, %d and %d drains; want 2 and 2, 1 and 0", len(b.recordUpdates), len(c.recordUpdates), b.Head(), c.Head())
+		t.Errorf("got %d and %d record updates, %d and %d log records; want 2 and 2, 1 and 0", len(b.recordUpdates), len(c.recordUpdates), b.Head(), c.Head())
 	}
 }
 
-// What comes from a peer that is dead already is told on at once, all of it in one drain.
-func TestLastWords(t *testing.T) {
+// Holds and bans that arrive after their sender was declared dead are relayed at once, in one log record per
+// batch.
+func TestLateRecordsOfADeadPeerAreRelayed(t *testing.T) {
 	w, a, b, c := newTrio(t)
 	for i := range uint64(5) {
 		a.put(a.newBan(i, true, 90_000*ms))
@@ -56,13 +57,13 @@ func TestLastWords(t *testing.T) {
 	w.advanceClock(10 * ms)
 	w.runUntilIdle()
 	if len(c.recordUpdates) != len(b.recordUpdates) || len(b.recordUpdates) != 5 || int(b.Head()) != len(last) {
-		t.Errorf("got %d and %d news in %d drains, want 5 and 5 in %d", len(b.recordUpdates), len(c.recordUpdates), b.Head(), len(last))
+		t.Errorf("got %d and %d record updates in %d log records, want 5 and 5 in %d", len(b.recordUpdates), len(c.recordUpdates), b.Head(), len(last))
 	}
 }
 
-// What is over for so long that no peer would take it in, and what this node has told
-// itself, is not told again.
-func TestOldRecordsOfTheDead(t *testing.T) {
+// A node does not relay a dead peer's record if it is too old for peers to accept, or if the node has
+// replaced it with its own version.
+func TestOldRecordsOfADeadPeerAreNotRelayed(t *testing.T) {
 	w, a, b, _ := newTrio(t)
 	a.put(a.newBan(1, true, 1))
 	a.put(a.newBan(2, true, 90_000_000*ms))
@@ -71,6 +72,6 @@ func TestOldRecordsOfTheDead(t *testing.T) {
 	w.advanceClock(b.cfg.PartitionMemory + 10*ms)
 	head := b.Head()
 	if b.markDead(a); b.Head() != head {
-		t.Errorf("got %d drains, want none", b.Head()-head)
+		t.Errorf("got %d log records, want none", b.Head()-head)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// A record is remembered for 2·PartitionMemory after its life, to the nanosecond, and taken
-// in from peers for PartitionMemory after it.
+// After a record's life ends, a node accepts it from peers for exactly PartitionMemory, and remembers it for
+// twice as long.
 func TestRecordsAreForgotten(t *testing.T) {
 	w := newWorld(t)
 	a := w.addNode("a")
@@ -17,24 +17,23 @@ func TestRecordsAreForgotten(t *testing.T) {
 	a.put(r)
 	w.advanceClock(5000*ms + 2*a.cfg.PartitionMemory)
 	if a.tick(); len(a.Records(RecordBan)) != 1 {
-		t.Error("forgotten too early")
+		t.Error("the ban is forgotten at 2 × PartitionMemory, want it remembered")
 	}
 	w.advanceClock(1)
 	if a.tick(); len(a.Records(RecordBan)) != 0 {
-		t.Error("not forgotten")
+		t.Error("the ban is remembered after 2 × PartitionMemory, want it forgotten")
 	}
 	for late, want := range map[int64]bool{0: true, 1: false} {
 		b := w.addNode("b")
 		b.mergeRecord(r.Until+b.cfg.PartitionMemory+late, 1, &Record{Kind: RecordBan, Version: 1, Until: r.Until})
 		if got := len(b.Output().Records) == 1; got != want {
-			t.Errorf("told %d ns later than PartitionMemory after its life: taken in: %v, want %v", late, got, want)
+			t.Errorf("received PartitionMemory + %d ns after its life: got accepted %v, want %v", late, got, want)
 		}
 	}
 }
 
-// What was forgotten does not come back from a peer that remembers it a little longer, nor
-// is it applied twice.
-func TestForgottenRecordsStayAway(t *testing.T) {
+// A forgotten hold is not applied again if a peer that remembers it a little longer sends it.
+func TestForgottenRecordsDoNotReturn(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.addNode("a"), w.addNode("b")
 	h := a.newHold(1, 1000*ms)
@@ -52,11 +51,11 @@ func TestForgottenRecordsStayAway(t *testing.T) {
 	if len(a.Records(RecordHold)) != 0 || len(b.Records(RecordHold)) != 1 {
 		t.Fatalf("got %d and %d records, want a to have forgotten", len(a.Records(RecordHold)), len(b.Records(RecordHold)))
 	}
-	b.link(a.id).state, b.startCache = linkClosed, splitStart(nil, b.register.sorted(func(*Record) bool { return true }), 1000) // told all the same
+	b.link(a.id).state, b.startCache = linkClosed, splitStart(nil, b.register.sorted(func(*Record) bool { return true }), 1000) // makes b send the hold despite its age
 	b.openStream(a)
 	w.runUntilIdle()
 	if len(a.recordUpdates) != 0 || !b.Quiet() {
-		t.Errorf("got news %+v", a.recordUpdates)
+		t.Errorf("got record updates %+v, want none and b's START acknowledged", a.recordUpdates)
 	}
 }
 
@@ -79,11 +78,11 @@ func TestShortenedBanIsRemembered(t *testing.T) {
 	}
 }
 
-// The same, if who shortened it had never heard of the longer one: on hearing of it, a node
-// whose own version is over for so long that no START brings it tells it once more.
+// A node receives an older version of a ban that lasts longer than its own. If its own version ended too long
+// ago for START to carry it, the node logs that version again to correct the peer.
 func TestOlderVersionThatOutlives(t *testing.T) {
 	w, a, b := newPair(t)
-	a.put(a.newBan(2, true, 1)) // a counts two versions, b none
+	a.put(a.newBan(2, true, 1)) // so that a's next version is above b's
 	a.put(a.newBan(1, true, 1))
 	a.closeStream(b)
 	b.put(b.newBan(1, true, 3600_000*ms))
@@ -99,9 +98,9 @@ func TestOlderVersionThatOutlives(t *testing.T) {
 	}
 }
 
-// A version that a START brings is not told in the log as well; and the same version, told
-// back by a peer who had it later, does not live longer for that.
-func TestVersionsOfALife(t *testing.T) {
+// A ban inherits the longer life of an older version, and is not logged again if START carries it. A copy of
+// the same version from a peer does not extend its life.
+func TestNewerVersionInheritsTheLongerLife(t *testing.T) {
 	w, a, b := newPair(t)
 	a.put(a.newBan(2, true, 1))
 	a.put(a.newBan(1, true, 1))
@@ -114,7 +113,7 @@ func TestVersionsOfALife(t *testing.T) {
 	w.runUntilIdle()
 	known, _ := a.Record(RecordKey{Kind: RecordBan, Limit: 1, Hash: 1})
 	if got, _ := b.Record(known.Key()); got.Writer != a.id || a.Head() != head || known.life < w.now+3000_000*ms {
-		t.Errorf("got %+v, %d drains more; want a's version, as long as b's, and none", got, a.Head()-head)
+		t.Errorf("got %+v, %d log records more; want a's version, as long as b's, and none", got, a.Head()-head)
 	}
 	same := known
 	same.life += 1000 * ms
@@ -126,7 +125,7 @@ func TestVersionsOfALife(t *testing.T) {
 
 // A hold that is settled long after its expiry still reaches every node: a new version is never too old to
 // send.
-func TestLateWord(t *testing.T) {
+func TestLateSettlementIsReplicated(t *testing.T) {
 	w, a, b := newPair(t)
 	h := a.newHold(1, 1000*ms)
 	a.put(h)
@@ -140,13 +139,13 @@ func TestLateWord(t *testing.T) {
 	}
 	w.advanceClock(2 * a.cfg.PartitionMemory)
 	if a.tick(); len(a.Records(RecordHold)) != 1 {
-		t.Error("forgotten before the peers might have heard of it")
+		t.Error("the hold is forgotten, want it remembered for 2 × PartitionMemory after its settlement")
 	}
 }
 
-// A peer may remember what this node has forgotten: versions go on from the highest that
-// this node has seen of any record, but not from what no honest node has.
-func TestVersionsGoOn(t *testing.T) {
+// A new version exceeds the highest that the node has seen on any record, because a peer may remember one
+// that the node has forgotten. Versions from maxVersion up affect only their own record.
+func TestVersionsKeepIncreasing(t *testing.T) {
 	w := newWorld(t)
 	a := w.addNode("a")
 	version := func() uint64 {
@@ -164,7 +163,7 @@ func TestVersionsGoOn(t *testing.T) {
 	w.advanceClock(1001*ms + 2*a.cfg.PartitionMemory)
 	a.tick()
 	if _, known := a.Record(RecordKey{Kind: RecordBan, Limit: 1, Hash: 1}); known {
-		t.Fatal("was to be forgotten")
+		t.Fatal("setup: the ban is still known, want it forgotten")
 	}
 	if got := version(); got != 3 {
 		t.Errorf("after the first was forgotten: got version %d, want 3", got)
@@ -189,19 +188,18 @@ func TestVersionsGoOn(t *testing.T) {
 	}
 }
 
-// Records have a bound: past it new ones are not put, and those of peers are dropped and
-// counted, with one note; known ones change as ever, and there is room again when some are
-// forgotten.
+// At MaxRecords, Put refuses new records, and those from peers are dropped and counted, with one warning.
+// Known records can still change, and forgotten ones free capacity.
 func TestRecordBound(t *testing.T) {
 	w, a, b := newPair(t, func(c *Config) { c.MaxRecords = 3 })
 	for i := range uint64(5) {
 		if got := a.put(a.newBan(i, true, 1000*ms)); got != (i < 3) {
-			t.Errorf("ban %d: put: %v", i, got)
+			t.Errorf("ban %d: got accepted %v, want %v", i, got, i < 3)
 		}
 	}
 	head := a.Head()
 	if head != 3 || !a.put(a.newBan(0, false, 1000*ms)) {
-		t.Errorf("got %d drains, or a known record could not be put", head)
+		t.Errorf("got %d log records, want 3 and a change to a known ban accepted", head)
 	}
 	b.put(b.newBan(7, true, 1000*ms))
 	b.put(b.newBan(8, true, 90_000_000*ms))
@@ -211,15 +209,15 @@ func TestRecordBound(t *testing.T) {
 		t.Errorf("got %d records, %d dropped, notes %v; want 3, 2 and one", len(b.Records(RecordBan)), b.RecordsDropped(), b.notes)
 	}
 	if n, _ := b.Number(a.id); n != a.Head() || b.Lost() != 0 {
-		t.Errorf("got number %d of %d, lost %d", n, a.Head(), b.Lost())
+		t.Errorf("got applied number %d of %d, lost %d; want the whole log and no loss", n, a.Head(), b.Lost())
 	}
 	w.advanceClock(1010*ms + 2*a.cfg.PartitionMemory)
 	if !b.put(b.newBan(9, true, 1000*ms)) || len(b.Records(RecordBan)) != 2 {
-		t.Errorf("got %d records, want room after the others were forgotten", len(b.Records(RecordBan)))
+		t.Errorf("got %d records, want 2, including the new ban, after the others were forgotten", len(b.Records(RecordBan)))
 	}
 }
 
-// Registers of any history hand out what they keep in order, and forget in any.
+// Whatever the order of the writes, Records lists all holds in key order, and each is forgotten on time.
 func TestRegisterOrder(t *testing.T) {
 	w := newSeededWorld(t, testkit.Seed(t))
 	a := w.addNode("a")
@@ -232,7 +230,7 @@ func TestRegisterOrder(t *testing.T) {
 	for len(a.register.known) > 0 {
 		holds := a.Records(RecordHold)
 		if !slices.IsSortedFunc(holds, func(x, y Record) int { return x.Key().compare(y.Key()) }) || len(holds) != len(a.register.known) {
-			t.Fatal("out of order, or some are missing")
+			t.Fatalf("got %+v, want all %d holds in key order", holds, len(a.register.known))
 		}
 		for _, r := range holds {
 			if w.now-r.life > 2*a.cfg.PartitionMemory {

@@ -2,6 +2,9 @@ package gossip
 
 import "testing"
 
+// The next step of a repair depends on how the local copy relates to the peer's. A node that is ahead invites
+// the peer, and one that is behind copies whole chunks. Both first give an origin that can still deliver the
+// difference a chance to do so.
 func TestNextStep(t *testing.T) {
 	for _, c := range []struct {
 		facts exchangeFacts

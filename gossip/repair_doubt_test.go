@@ -2,6 +2,8 @@ package gossip
 
 import "testing"
 
+// A key that received a late update stays in doubt until it is copied from a peer without that doubt. Peers
+// with the same doubt are copied at most maxDoubtCopies times.
 func TestDoubtOutlastsEquallyLatePeers(t *testing.T) {
 	const hash = 1
 	g, s := New(Config{}), &source{}

@@ -2,6 +2,8 @@ package gossip
 
 import "testing"
 
+// A COMPARE with the ID of the response in progress continues or confirms that response. With another ID it
+// is a new request, or stale if it claims to have parts.
 func TestCompareRole(t *testing.T) {
 	response := &outgoingTransfer{chunk: chunk{Request: 7, Parts: 3}}
 	for _, c := range []struct {
@@ -23,6 +25,8 @@ func TestCompareRole(t *testing.T) {
 	}
 }
 
+// A donor sends more of its response when the requester confirms a new part. It resends on request only if
+// the link has no backlog.
 func TestContinueResponse(t *testing.T) {
 	const now = 1000 * ms
 	for name, c := range map[string]struct {
@@ -44,7 +48,7 @@ func TestContinueResponse(t *testing.T) {
 		}
 		g.repair.continueResponse(now, l, &c.m)
 		if sends, progress := len(g.Output().Frames) > 0, g.repair.handOverAt == now; sends != c.sends || progress != c.progress {
-			t.Errorf("%s: sends %t, progress of the handover %t", name, sends, progress)
+			t.Errorf("%s: sends %t, progress of the handover %t; want %t, %t", name, sends, progress, c.sends, c.progress)
 		}
 	}
 }
@@ -64,7 +68,7 @@ func TestCompareSoonPostponesComparisons(t *testing.T) {
 		p.compareSoon(c.now, 2, allChunks)
 		abandoned := p.exchange == nil
 		if p.resumeAt != c.postponedAt+settleDelay || p.sourceWait.since != c.postponedAt || p.wakeAt != c.now || abandoned != (c.now == c.postponedAt) {
-			t.Errorf("%+v: resumes at %d, waits since %d, abandoned %t", c, p.resumeAt, p.sourceWait.since, abandoned)
+			t.Errorf("%+v: resumes at %d, waits since %d, abandoned %t; want the wait to start at postponedAt, and the exchange abandoned only then", c, p.resumeAt, p.sourceWait.since, abandoned)
 		}
 	}
 	p = New(Config{}).repair

@@ -7,8 +7,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// Memory is bounded: an absent peer costs one entry a key, whatever number of drains it
-// misses; batches that it may have got cost one more each.
+// An absent peer costs one entry per key, however many flushes it misses. Each unacknowledged batch costs one
+// more per key.
 func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 	for _, inFlight := range []int{0, 3} {
 		w, a, b := newPair(t)
@@ -23,24 +23,24 @@ func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 			a.consume(1, int64(i), 1, -1)
 			entries, bytes := a.Size()
 			if want := 3*inFlight + 4; entries > want {
-				t.Fatalf("after %d drains: got %d entries, want %d at most", i, entries, want)
+				t.Fatalf("after %d log records: got %d entries, want %d at most", i, entries, want)
 			}
 			if i == 10 {
 				size = bytes
 			} else if i > 10 && bytes > 2*size {
-				t.Fatalf("after %d drains: got %d bytes, after 10 %d", i, bytes, size)
+				t.Fatalf("after %d flushes: got %d bytes, want at most twice the %d after 10", i, bytes, size)
 			}
 		}
 		if a.Head() != uint64(2000+inFlight) {
-			t.Fatalf("got %d drains", a.Head())
+			t.Fatalf("got %d log records, want %d", a.Head(), 2000+inFlight)
 		}
 		if got := a.Links(w.now)[0]; got.Behind != a.Head() || got.Backlog != 3*inFlight+4 {
-			t.Errorf("got behind %d, backlog %d", got.Behind, got.Backlog)
+			t.Errorf("got behind %d, backlog %d; want %d, %d", got.Behind, got.Backlog, a.Head(), 3*inFlight+4)
 		}
 		a.openStream(b)
 		w.runFor(20 * ms)
 		if entries, _ := a.Size(); entries != 0 || !a.Quiet() {
-			t.Errorf("in flight %d: got %d entries after all is known, quiet %v", inFlight, entries, a.Quiet())
+			t.Errorf("in flight %d: got %d entries after the peer returned, quiet %v; want 0, true", inFlight, entries, a.Quiet())
 		}
 	}
 }
@@ -48,10 +48,10 @@ func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 // 128 bytes of log per key are enough for a flood of new keys, up to the maximum, to reach a peer
 // that was busy or unreachable.
 func TestLogHasRoomForEveryKey(t *testing.T) {
-	const keys, drains = 100_000, 20
+	const keys, flushes = 100_000, 20
 	w, a, b := newPair(t, func(c *Config) { c.MaxBytes = 128 * keys })
-	for d := range uint64(drains) {
-		entries := make([]Entry, keys/drains)
+	for d := range uint64(flushes) {
+		entries := make([]Entry, keys/flushes)
 		for i := range entries {
 			entries[i] = Entry{Limit: 1, Hash: d*keys + uint64(i), N: 1, Start: w.now}
 		}
@@ -65,28 +65,28 @@ func TestLogHasRoomForEveryKey(t *testing.T) {
 	a.openStream(b)
 	w.runFor(500 * ms)
 	if b.Lost() > 0 || len(b.deltas) != keys || len(a.notes) > 0 {
-		t.Errorf("the peer has heard of %d keys, want %d; lost %d, notes %v", len(b.deltas), keys, b.Lost(), a.notes)
+		t.Errorf("the peer received %d keys, want %d; lost %d, notes %v", len(b.deltas), keys, b.Lost(), a.notes)
 	}
 }
 
-// A node that nobody hears keeps nothing.
-func TestLoneNodeKeepsNothing(t *testing.T) {
+// A node without peers numbers its log records, but retains none.
+func TestNodeWithoutPeersRetainsNothing(t *testing.T) {
 	w := newWorld(t)
 	a := w.addNode("a")
 	a.consume(1, 2, 3)
 	if entries, bytes := a.Size(); entries != 0 || bytes != 0 || a.Head() != 1 || !a.Quiet() || !a.Heard() {
-		t.Errorf("got %d entries, %d bytes at drain %d", entries, bytes, a.Head())
+		t.Errorf("got %d entries, %d bytes, head %d; want 0, 0, 1", entries, bytes, a.Head())
 	}
 }
 
-// Over the byte bound the cursors of dead peers go, the oldest first, then the
-// slowest of the living; each counts its loss itself, and nothing is doubled.
-func TestByteBoundGivesUpInOrder(t *testing.T) {
-	const room = 20_000
+// Above MaxBytes, the log drops the cursors of dead peers, the longest dead first, and then those of the
+// slowest live peers. Each peer counts its own loss, and applies nothing twice.
+func TestFullLogDropsCursorsInOrder(t *testing.T) {
+	const maxBytes = 20_000
 	w := newSeededWorld(t, testkit.Seed(t))
 	names := []string{"a", "b", "c", "d", "e", "f"}
 	for _, name := range names {
-		w.addNode(name, func(c *Config) { c.MaxBytes = room })
+		w.addNode(name, func(c *Config) { c.MaxBytes = maxBytes })
 	}
 	a, b, c, d, e, f := w.live[0], w.live[1], w.live[2], w.live[3], w.live[4], w.live[5]
 	for _, n := range w.live[1:] {
@@ -101,7 +101,7 @@ func TestByteBoundGivesUpInOrder(t *testing.T) {
 		w.runUntilIdle()
 	}
 	step()
-	for _, n := range []*node{c, b, e, d} { // c falls silent first, then dies last but one…
+	for _, n := range []*node{c, b, e, d} { // c falls furthest behind, but b dies first
 		a.closeStream(n)
 		step()
 	}
@@ -113,8 +113,8 @@ func TestByteBoundGivesUpInOrder(t *testing.T) {
 		a.append([]Entry{{1, w.rand.Uint64(), 1, w.now, 0}})
 		w.advanceClock(10 * ms)
 		w.runUntilIdle()
-		if _, bytes := a.Size(); bytes > room {
-			t.Fatalf("got %d bytes, want %d at most", bytes, room)
+		if _, bytes := a.Size(); bytes > maxBytes {
+			t.Fatalf("got %d bytes, want %d at most", bytes, maxBytes)
 		}
 		for _, n := range a.notes {
 			order = append(order, w.node(n.Peer).name)
@@ -124,7 +124,7 @@ func TestByteBoundGivesUpInOrder(t *testing.T) {
 		}
 	}
 	if got := strings.Join(order, ""); got != "bced" {
-		t.Errorf("cursors were given up in the order %q, want the dead, oldest first, then the slowest", got)
+		t.Errorf("cursors were dropped in the order %q, want the dead, oldest first, then the slowest", got)
 	}
 	for _, n := range []*node{b, c, d, e} {
 		a.markAlive(n)
@@ -134,17 +134,17 @@ func TestByteBoundGivesUpInOrder(t *testing.T) {
 	w.runUntilIdle()
 	for _, n := range w.live[1:] {
 		if k, _ := n.Number(a.id); k != a.Head() || (n.Lost() > 0) != (n != f) {
-			t.Errorf("%s: got number %d of %d, lost %d", n.name, k, a.Head(), n.Lost())
+			t.Errorf("%s: got applied number %d of %d, lost %d; want the head, and a loss on all but f", n.name, k, a.Head(), n.Lost())
 		}
 	}
 	if !a.Quiet() {
-		t.Error("not quiet")
+		t.Error("Quiet = false, want the whole log acknowledged")
 	}
 }
 
-// What a living peer was given up for while its session was open, and acknowledged too
-// late, is asked for anew: it may have had it.
-func TestGivenUpInMidSession(t *testing.T) {
+// If a full log drops the cursor of a peer with a batch in flight, the origin opens a new session to learn
+// the peer's applied number. Each log record is applied or counted as lost.
+func TestCursorDroppedDuringASession(t *testing.T) {
 	w, a, b := newPair(t, func(c *Config) { c.MaxBytes = 3000 })
 	w.autoRedial = true
 	w.advanceClock(10 * ms)
@@ -155,16 +155,16 @@ func TestGivenUpInMidSession(t *testing.T) {
 		a.append([]Entry{{1, uint64(i), 1, w.now, 0}})
 	}
 	if len(a.redials) == 0 {
-		t.Fatal("the bound was never met")
+		t.Fatal("setup: got no redial, want a full log to cause one")
 	}
 	w.deliverAll(batch)
 	w.runFor(1000 * ms)
 	if n, _ := b.Number(a.id); n != a.Head() || !a.Quiet() || len(b.notes) == 0 {
-		t.Errorf("got number %d of %d, notes %v", n, a.Head(), b.notes)
+		t.Errorf("got applied number %d of %d, notes %v; want the head and a warning", n, a.Head(), b.notes)
 	}
 	applied := b.appliedFrom[a.id].sums
 	if b.Lost()+uint64(len(applied)) < 100 {
-		t.Errorf("lost %d, and %d keys applied of 100", b.Lost(), len(applied))
+		t.Errorf("lost %d log records and applied %d keys, want at least 100 together", b.Lost(), len(applied))
 	}
 }
 
@@ -190,12 +190,12 @@ func TestDeathIsRemembered(t *testing.T) {
 		t.Errorf("got %d entries, %d links; want none", entries, len(a.links))
 	}
 	if a.nextTick <= w.now {
-		t.Errorf("Tick asks for %d, and it is %d", a.nextTick, w.now)
+		t.Errorf("got the next tick at %d, want it after %d", a.nextTick, w.now)
 	}
 }
 
-// Frames that were handed out are not held on to.
-func TestOutputForgets(t *testing.T) {
+// The ledger keeps no reference to the frames of an earlier Output.
+func TestOutputReleasesFrames(t *testing.T) {
 	_, a, b := newPair(t)
 	for range 3 {
 		a.Open(a.time(), b.id)
@@ -220,6 +220,6 @@ func TestLargeOutputIsNotKept(t *testing.T) {
 		a.Output()
 	}
 	if got := cap(a.Ledger.charges) + cap(a.Ledger.out.Charges); got > 1<<17 {
-		t.Errorf("room for %d charges is kept", got)
+		t.Errorf("got capacity for %d deltas, want at most 1<<17", got)
 	}
 }

@@ -15,7 +15,7 @@ type slowStream struct {
 	waited  int64 // for queue[0]
 }
 
-// second runs the stream for one second.
+// runOneSecond runs the stream for one second.
 func (s *slowStream) runOneSecond() {
 	const step = 100 * ms
 	w := s.a.w
@@ -110,14 +110,14 @@ func TestOverloadIsBounded(t *testing.T) {
 				s.runOneSecond()
 				buffered = max(buffered, b.sources[a.id].parts.bytes)
 				if _, log := a.Size(); log > maxBytes || buffered > maxBytes || second > 30 && len(s.queue) > a.cfg.Window {
-					t.Fatalf("after %d s: %d bytes in the log, %d at the receiver, %d frames queued", second, log, buffered, len(s.queue))
+					t.Fatalf("after %d s: %d bytes in the log, %d at the receiver, %d frames queued; want at most MaxBytes each, and one send window", second, log, buffered, len(s.queue))
 				}
 				if lag := b.Links(w.now)[0].LagMax; second > 10 && lag < 2000*ms {
 					t.Fatalf("after %d s: worst lag %d ms, want over 2 s", second, lag/ms)
 				}
 			}
 			if buffered == 0 || (b.Lost() > 0) != newKeys {
-				t.Errorf("buffered up to %d bytes and lost %d log records", buffered, b.Lost())
+				t.Errorf("buffered up to %d bytes and lost %d log records, want some bytes, and a loss only with new keys", buffered, b.Lost())
 			}
 			for range 150 {
 				s.runOneSecond()
@@ -151,7 +151,7 @@ func TestSlowLinkIsNotFloodedWithCopies(t *testing.T) {
 		worst = max(worst, len(queue))
 	}
 	if worst > 2*a.cfg.Window || len(queue) > 1 || a.links[0].redials > 0 {
-		t.Errorf("%d frames queued at worst and %d at the end, %d redials", worst, len(queue), a.links[0].redials)
+		t.Errorf("%d frames queued at worst and %d at the end, %d redials; want at most %d, 1 and 0", worst, len(queue), a.links[0].redials, 2*a.cfg.Window)
 	}
 }
 

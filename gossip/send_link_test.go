@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// A batch that does not continue what was applied is asked for again, from where the gap
-// begins.
-func TestGapAsksAgain(t *testing.T) {
+// A peer reports a gap if a batch starts above its applied number. The origin then resends from that number.
+func TestGapCausesResend(t *testing.T) {
 	w, a, b := newPair(t)
 	for i := range 3 {
 		w.advanceClock(10 * ms)
@@ -18,7 +17,7 @@ func TestGapAsksAgain(t *testing.T) {
 	w.deliver(batches[2])
 	acks := w.intercept(sentBy(b, kindAck))
 	if len(acks) != 1 || !acks[0].frame().ack.Gap || acks[0].frame().ack.Number != 0 || len(b.deltas) != 0 {
-		t.Fatalf("got answers %v and %d charges, want one gap at 0", acks, len(b.deltas))
+		t.Fatalf("got ACKs %v and %d deltas, want one gap at 0", acks, len(b.deltas))
 	}
 	w.deliverAll(acks)
 	again := w.intercept(sentBy(a, kindBatch))
@@ -27,12 +26,11 @@ func TestGapAsksAgain(t *testing.T) {
 	}
 	w.deliverAll(again)
 	if n, _ := b.Number(a.id); n != 3 {
-		t.Errorf("got number %d, want 3", n)
+		t.Errorf("got applied number %d, want 3", n)
 	}
 }
 
-// One lost frame with a window full behind it is one gap: not every frame after it has
-// all of them sent again.
+// One lost batch makes the origin resend its window once, although every later batch reports the gap.
 func TestOneGapIsOneResend(t *testing.T) {
 	w, a, b := newPair(t)
 	w.runFor(10 * ms)
@@ -64,11 +62,11 @@ func TestOneGapIsOneResend(t *testing.T) {
 	w.deliverAll(again)
 	w.runFor(10 * ms)
 	if len(b.deltas) != 16 || !a.Quiet() {
-		t.Errorf("got %d charges, quiet %v; want 16, true", len(b.deltas), a.Quiet())
+		t.Errorf("got %d deltas, quiet %v; want 16, true", len(b.deltas), a.Quiet())
 	}
 }
 
-// What a peer has applied it drops, and acknowledges again.
+// A peer drops a batch that it has already applied, and acknowledges it again.
 func TestDuplicateIsDropped(t *testing.T) {
 	w, a, b := newPair(t)
 	a.consume(1)
@@ -82,7 +80,7 @@ func TestDuplicateIsDropped(t *testing.T) {
 		}
 	}
 	if len(b.deltas) != 1 {
-		t.Errorf("got %d charges, want 1", len(b.deltas))
+		t.Errorf("got %d deltas, want 1", len(b.deltas))
 	}
 }
 
@@ -110,12 +108,12 @@ func TestAcknowledgementsOutOfOrder(t *testing.T) {
 		}
 	}
 	if !a.Quiet() {
-		t.Error("not quiet")
+		t.Error("Quiet = false, want the whole log acknowledged")
 	}
 }
 
-// Of batches that follow each other closely each fourth or so has an acknowledgement of its own,
-// which says for all how long the way there and back took.
+// If batches arrive in quick succession, about one in four gets an ACK. Its echo still gives the true round
+// trip.
 func TestAcknowledgementsAreSpaced(t *testing.T) {
 	w, a, b := newPair(t)
 	w.runFor(20 * ms)
@@ -129,7 +127,7 @@ func TestAcknowledgementsAreSpaced(t *testing.T) {
 		for _, p := range w.intercept(sentBy(b, kindAck)) {
 			acks, echo = acks+1, p.frame().ack.Echo
 			if trip := w.now - echo; trip != ms {
-				t.Fatalf("acknowledgement %d says that the way took %d ns, want 1 ms", acks, trip)
+				t.Fatalf("acknowledgement %d: got a round trip of %d ns, want 1 ms", acks, trip)
 			}
 			w.deliver(p)
 		}
@@ -143,7 +141,7 @@ func TestAcknowledgementsAreSpaced(t *testing.T) {
 	}
 }
 
-// An acknowledgement of what was never sent is not believed.
+// An origin ignores an ACK of log records that it has not sent.
 func TestAcknowledgementOfNothingSent(t *testing.T) {
 	w, a, b := newPair(t)
 	a.consume(1)
@@ -154,17 +152,17 @@ func TestAcknowledgementOfNothingSent(t *testing.T) {
 	for _, n := range []uint64{2, 3, 1 << 63} {
 		w.deliver(packet{b, a, encodeFrame(h, &ack{Number: n, Echo: w.now})})
 		if l.cursor != 0 {
-			t.Fatalf("number %d was believed: cursor %d", n, l.cursor)
+			t.Fatalf("ACK of %d: got cursor %d, want 0", n, l.cursor)
 		}
 	}
 }
 
-// An idle link is pinged, and dialled again when no answer comes.
+// An idle link is pinged, and redialled if the peer does not respond.
 func TestKeepaliveAndRedial(t *testing.T) {
 	w, a, b := newPair(t)
 	w.runFor(10_000 * ms)
 	if len(a.redials) > 0 || a.Links(w.now)[0].SilentFor != 0 || w.now-a.link(b.id).sentAt > 1000*ms {
-		t.Errorf("idle: got redials %v", a.redials)
+		t.Errorf("idle: got redials %v, want none and a ping every second", a.redials)
 	}
 	silent := w.now
 	for len(a.redials) == 0 && w.now < silent+5000*ms {
@@ -176,16 +174,16 @@ func TestKeepaliveAndRedial(t *testing.T) {
 		t.Errorf("got a redial after %d ms of silence, want 1.5 s after the next ping", took/ms)
 	}
 	if !slices.Equal(a.redials, []uint64{b.id}) || a.Links(w.now)[0].InStep || a.Links(w.now)[0].Redials != 1 {
-		t.Errorf("got redials %v, links %+v", a.redials, a.Links(w.now))
+		t.Errorf("got redials %v, links %+v; want one redial of b and no session", a.redials, a.Links(w.now))
 	}
 	w.runFor(5000 * ms)
 	if len(w.wire) > 0 || len(a.redials) != 1 {
-		t.Error("a closed link sends or redials")
+		t.Errorf("closed link: got %d frames and %d redials in all, want 0 and 1", len(w.wire), len(a.redials))
 	}
 	a.openStream(b)
 	w.runUntilIdle()
 	if !a.Quiet() {
-		t.Error("not quiet after the redial")
+		t.Error("Quiet = false after the redial, want true")
 	}
 }
 
@@ -199,18 +197,17 @@ func TestOneLostPing(t *testing.T) {
 		w.intercept(sentBy(a, kindPing))
 	}
 	if len(a.redials) > 0 {
-		t.Errorf("got %d redials", len(a.redials))
+		t.Errorf("got %d redials, want 0", len(a.redials))
 	}
 }
 
-// A slow peer that steadily takes what it is sent is neither dialled again nor sent
-// everything twice.
-func TestSlowPeerIsLeftInPeace(t *testing.T) {
+// A slow peer that makes steady progress causes no redial and no flood of resent batches.
+func TestSlowPeerIsNotRedialled(t *testing.T) {
 	w, a, b := newPair(t)
 	w.runFor(10 * ms)
 	var queue []packet
-	sent, took := 0, 0
-	for i := range 100 { // ten drains a second, and five batches a second are taken
+	sent, applied := 0, 0
+	for i := range 100 { // ten flushes a second, while the peer applies five batches
 		a.consume(1)
 		a.tick()
 		batches := w.intercept(sentBy(a, kindBatch))
@@ -218,20 +215,20 @@ func TestSlowPeerIsLeftInPeace(t *testing.T) {
 		queue = append(queue, batches...)
 		if i%2 == 1 && len(queue) > 0 {
 			w.deliver(queue[0])
-			queue, took = queue[1:], took+1
+			queue, applied = queue[1:], applied+1
 		}
 		w.deliverAll(w.intercept(sentBy(b, kindAck)))
 		w.advanceClock(100 * ms)
 	}
 	if len(a.redials) > 0 {
-		t.Errorf("got %d redials", len(a.redials))
+		t.Errorf("got %d redials, want 0", len(a.redials))
 	}
-	if sent > took+16 {
-		t.Errorf("got %d batches sent for %d taken", sent, took)
+	if sent > applied+16 {
+		t.Errorf("got %d batches sent for %d applied, want at most 16 more", sent, applied)
 	}
 }
 
-// But one that answers pings and takes nothing is dialled again.
+// A peer that responds to pings but applies no batch is redialled.
 func TestStuckPeerIsRedialled(t *testing.T) {
 	w, a, b := newPair(t)
 	a.consume(1)
@@ -250,7 +247,7 @@ func TestStuckPeerIsRedialled(t *testing.T) {
 	}
 }
 
-// settleOnly delivers what is on the wire and the answers of one node.
+// deliverWithReplies delivers the frames on the wire, and then n's replies.
 func (w *world) deliverWithReplies(n *node) {
 	w.deliverAll(w.interceptAll())
 	w.deliverAll(w.intercept(func(p packet) bool { return p.from == n }))

@@ -6,50 +6,50 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// After a calm several leave a quarter of a gap apart; then one a gap, and none waits longer.
+// After an idle period, the first batches are sent a quarter of the batch interval apart. Later ones are sent
+// once per interval.
 func TestPace(t *testing.T) {
-	const gap = 8
+	const interval = 8
 	var p Pace
-	if due := p.Due(gap); due > 0 {
-		t.Errorf("nothing has left, and the first is due at %d", due)
+	if due := p.Due(interval); due > 0 {
+		t.Errorf("the first batch is due at %d, want at once", due)
 	}
-	left, now := []int64{}, int64(1000)
+	sentAt, now := []int64{}, int64(1000)
 	for range 10 {
-		now = max(now, p.Due(gap))
-		p.Mark(now, gap)
-		left = append(left, now-1000)
+		now = max(now, p.Due(interval))
+		p.Mark(now, interval)
+		sentAt = append(sentAt, now-1000)
 	}
 	for i, want := range []int64{0, 2, 4, 6, 8, 16, 24, 32, 40, 48} {
-		if left[i] != want {
-			t.Fatalf("left at %d, want 0 2 4 6 8, then one every %d", left, gap)
+		if sentAt[i] != want {
+			t.Fatalf("sent at %d, want 0 2 4 6 8, then one every %d", sentAt, interval)
 		}
 	}
 }
 
-// However leaves are marked (an unpaced one counts too), the next is due within a gap of
-// the last, not sooner than a quarter of it after; and leaves as soon as they are due come
-// to one a gap in the long run.
+// After any send, even an early one, the next is due in a quarter of the batch interval to a whole one.
+// Batches that are sent when due average one per interval.
 func TestPaceLaws(t *testing.T) {
 	w := newSeededWorld(t, testkit.Seed(t))
 	for range 200 {
-		gap, now := 4+w.rand.Int64N(1000), w.rand.Int64N(1000)
+		interval, now := 4+w.rand.Int64N(1000), w.rand.Int64N(1000)
 		var p Pace
 		for range 100 {
 			if w.rand.IntN(3) > 0 {
-				now += w.rand.Int64N(3 * gap)
+				now += w.rand.Int64N(3 * interval)
 			}
-			p.Mark(now, gap)
-			if due := p.Due(gap); due > now+gap || due < now+gap/4 {
-				t.Fatalf("gap %d: left at %d, the next is due at %d", gap, now, due)
+			p.Mark(now, interval)
+			if due := p.Due(interval); due > now+interval || due < now+interval/4 {
+				t.Fatalf("interval %d: sent at %d, the next is due at %d; want a quarter to a whole interval later", interval, now, due)
 			}
 		}
 		begin, n := now, int64(0)
-		for ; now < begin+100*gap; n++ {
-			now = max(now, p.Due(gap))
-			p.Mark(now, gap)
+		for ; now < begin+100*interval; n++ {
+			now = max(now, p.Due(interval))
+			p.Mark(now, interval)
 		}
 		if n > 100+paceCredit+2 {
-			t.Errorf("gap %d: %d have left in 100 gaps", gap, n)
+			t.Errorf("interval %d: got %d batches in 100 intervals, want at most %d", interval, n, 100+paceCredit+2)
 		}
 	}
 }

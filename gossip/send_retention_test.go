@@ -7,13 +7,13 @@ import (
 
 const hour = 3600 * 1000 * ms
 
-// lasting has what is spent matter for so long.
+// withMemory sets Config.Memory, which is how long usage affects decisions.
 func withMemory(memory int64) func(*Config) {
 	return func(c *Config) { c.Memory = func() int64 { return memory } }
 }
 
-// What matters for longer than PartitionMemory is kept for a dead peer for as long, and
-// told when it is back: the peer knows its number still.
+// If Config.Memory exceeds PartitionMemory, the log is retained that long for a dead peer. The peer remembers
+// its applied number too, and loses nothing when it returns.
 func TestCursorsAreKeptWhileItMatters(t *testing.T) {
 	w, a, b := newPair(t, withMemory(2*hour))
 	a.consume(1)
@@ -36,17 +36,17 @@ func TestCursorsAreKeptWhileItMatters(t *testing.T) {
 	a.openStream(b)
 	w.runUntilIdle()
 	if h := b.appliedFrom[a.id]; h.sums[bucketKey(1, 0)] != 11 || h.sums[bucketKey(1, 1)] != 10 || b.Lost() != 0 || !a.Quiet() {
-		t.Errorf("got %v, lost %d", h.sums, b.Lost())
+		t.Errorf("got %v, lost %d; want 11 and 10 events, and no loss", h.sums, b.Lost())
 	}
 }
 
-// Whoever is away for longer than that loses what it must, counts it, and is told nothing
-// twice, though its number is remembered.
+// A dead peer's cursor is kept for Config.Memory, but at least PartitionMemory and at most MaxMemory. A peer
+// that returns later counts its loss, and applies nothing twice.
 func TestCursorsAreNotKeptForEver(t *testing.T) {
 	for name, test := range map[string]struct{ matters, want int64 }{
-		"as long as it matters": {2 * hour, 2 * hour},
-		"MaxMemory at most":     {1 << 62, 32 * 24 * hour},
-		"PartitionMemory":       {1, hour / 6},
+		"Memory":            {2 * hour, 2 * hour},
+		"MaxMemory at most": {1 << 62, 32 * 24 * hour},
+		"PartitionMemory":   {1, hour / 6},
 	} {
 		w, a, b := newPair(t, withMemory(test.matters))
 		a.consume(1)
@@ -58,7 +58,7 @@ func TestCursorsAreNotKeptForEver(t *testing.T) {
 			w.advanceClock(test.want - (w.now - a.link(b.id).deadAt) + late)
 			a.tick()
 			if kept := len(a.links) == 1; kept != (late == 0) {
-				t.Errorf("%s: %d ns after the last time: kept %v", name, late, kept)
+				t.Errorf("%s: %d ns after the deadline: got cursor kept %v, want %v", name, late, kept, late == 0)
 			}
 		}
 		b.tick()
@@ -66,13 +66,13 @@ func TestCursorsAreNotKeptForEver(t *testing.T) {
 		a.openStream(b)
 		w.runUntilIdle()
 		if n, _ := b.Number(a.id); n != 2 || b.Lost() != 1 || b.appliedFrom[a.id].sums[bucketKey(1, 0)] != 1 {
-			t.Errorf("%s: got number %d, lost %d, %v; want 2, 1, and 1 of key 0", name, n, b.Lost(), b.appliedFrom[a.id].sums)
+			t.Errorf("%s: got applied number %d, lost %d, %v; want 2, 1, and 1 of key 0", name, n, b.Lost(), b.appliedFrom[a.id].sums)
 		}
 	}
 }
 
-// What a peer that was away can do without is dropped once all who lack it have been dead
-// for longer than PartitionMemory, and counted. Who lives is told everything.
+// A stale entry is dropped, and counted as discarded, once all peers that lack it have been dead for longer
+// than PartitionMemory. It is kept while a live peer lacks it.
 func TestStaleEntriesAreDropped(t *testing.T) {
 	w := newWorld(t)
 	stale := func(c *Config) { c.Stale = func(e Entry) bool { return w.now-e.Start > hour/2 } }
@@ -88,29 +88,29 @@ func TestStaleEntriesAreDropped(t *testing.T) {
 	a.consume(0, 7)
 	a.tick()
 	if entries, _ := a.Size(); entries != 2 || a.Forgiven() != 0 {
-		t.Errorf("one who lacks it lives: got %d entries, %d forgiven, want 2 and 0", entries, a.Forgiven())
+		t.Errorf("while a live peer lacks them: got %d entries, %d events discarded, want 2 and 0", entries, a.Forgiven())
 	}
 	a.markDead(c)
 	w.advanceClock(hour/6 + 1)
 	a.tick()
 	if entries, _ := a.Size(); entries != 1 || a.Forgiven() != 5 {
-		t.Errorf("got %d entries, %d forgiven, want 1 and 5", entries, a.Forgiven())
+		t.Errorf("got %d entries, %d events discarded, want 1 and 5", entries, a.Forgiven())
 	}
 	w.advanceClock(hour / 2)
-	a.markAlive(b) // what has become stale since need not be told, but c may be back yet
+	a.markAlive(b) // the second entry has become stale too, and is not sent
 	a.openStream(b)
 	if entries, _ := a.Size(); entries != 0 || a.Forgiven() != 12 {
-		t.Errorf("got %d entries, %d forgiven, want 0 and 12", entries, a.Forgiven())
+		t.Errorf("got %d entries, %d events discarded, want 0 and 12", entries, a.Forgiven())
 	}
 	w.deliverAll(w.intercept(sentBy(a, kindHello)))
 	w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
 	w.deliverAll(w.intercept(sentBy(a, kindStart)))
 	if n, _ := b.Number(a.id); n != 0 || b.Lost() != 0 {
-		t.Errorf("got number %d, lost %d: what is stale is not lost", n, b.Lost())
+		t.Errorf("got applied number %d, lost %d; want 0, 0, because stale entries are not a loss", n, b.Lost())
 	}
 }
 
-// A crash loop under ever new names costs so many cursors at most.
+// At most maxLongDead cursors outlast PartitionMemory, even if a node keeps crashing under new names.
 func TestLongDeadPeersAreBounded(t *testing.T) {
 	w := newWorld(t)
 	a := w.addNode("a", withMemory(24*hour))
@@ -139,13 +139,15 @@ func TestLongDeadPeersAreBounded(t *testing.T) {
 	}
 }
 
-// Numbers of the silent are bounded, and go no earlier than is safe; those of nodes that
-// left are not kept for long, unless repair needs them.
+// A node keeps the applied numbers of at most maxSilent silent origins, but forgets none before that is safe.
+// It forgets an origin that left gracefully early, unless repair needs its number.
 func TestSilentNumbersAreBounded(t *testing.T) {
 	t.Run("with repair", func(t *testing.T) { checkSilentNumbers(t, true, 1100) })
 	t.Run("without repair", func(t *testing.T) { checkSilentNumbers(t, false, 1099) })
 }
 
+// checkSilentNumbers adds 100 silent origins too many, numbered from 1000, and checks that those before
+// oldestKept are forgotten first.
 func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
 	w := newWorld(t)
 	a := w.addNode("a", withMemory(24*hour), func(c *Config) { c.Repairs = repairs })
@@ -159,7 +161,7 @@ func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
 	w.advanceClock(safe)
 	a.tick()
 	if got := len(a.sources); got != maxSilent+100 {
-		t.Fatalf("got %d numbers of young silence, want all %d", got, maxSilent+100)
+		t.Fatalf("got %d numbers before it is safe to forget any, want all %d", got, maxSilent+100)
 	}
 	w.advanceClock(1000 * ms)
 	a.tick()
@@ -169,7 +171,7 @@ func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
 	w.advanceClock(a.sourceTTL())
 	a.tick()
 	if got := len(a.sources); got != 0 {
-		t.Errorf("got %d numbers for ever", got)
+		t.Errorf("got %d applied numbers after sourceTTL, want 0", got)
 	}
 }
 
@@ -179,9 +181,9 @@ func TestLossOfAnUnknownLogIsCounted(t *testing.T) {
 	for _, joins := range []bool{true, false} {
 		w := newWorld(t)
 		a, b := w.addNode("a"), w.addNode("b", func(c *Config) { c.Joins, c.Repairs, c.First = joins, joins, true })
-		b.standalone = false // it has told others of its own, and joins nobody
+		b.standalone = false // as if it had replicated its log, so it does not join again
 		for range 3 {
-			a.consume(1) // kept for nobody
+			a.consume(1) // dropped at once, because a has no peer
 		}
 		a.markAlive(b)
 		b.markAlive(a)
@@ -193,7 +195,7 @@ func TestLossOfAnUnknownLogIsCounted(t *testing.T) {
 			lost = 3
 		}
 		if n, _ := b.Number(a.id); n != 4 || b.Lost() != lost {
-			t.Errorf("joins %v: got number %d, lost %d; want 4, %d", joins, n, b.Lost(), lost)
+			t.Errorf("joins %v: got applied number %d, lost %d; want 4, %d", joins, n, b.Lost(), lost)
 		}
 	}
 }

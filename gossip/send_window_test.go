@@ -8,7 +8,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// At most Window frames are in flight on a link; what is spent meanwhile coalesces.
+// At most Window frames are in flight on a link. Later flushes coalesce while they wait.
 func TestWindow(t *testing.T) {
 	w, a, b := newPair(t, func(c *Config) { c.Window = 6 })
 	sent := 0
@@ -23,12 +23,12 @@ func TestWindow(t *testing.T) {
 	}
 	w.runFor(400 * ms)
 	if len(b.deltas) != 7 || !a.Quiet() {
-		t.Errorf("got %d charges, want 7", len(b.deltas))
+		t.Errorf("got %d deltas, want 7", len(b.deltas))
 	}
 }
 
-// To a peer far away a batch may leave every gap without waiting for acknowledgements,
-// up to a bound.
+// The send window grows with the round trip, up to 256 frames, so that a distant peer still gets a batch in
+// every batch interval.
 func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 	for _, test := range []struct{ trip, want int64 }{{0, 16}, {10, 16}, {100, 59}, {200, 109}, {2000, 256}} {
 		w := newWorld(t)
@@ -37,9 +37,9 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 		b.markAlive(a)
 		a.openStream(b)
 		for _, wait := range []int64{test.trip, 0} { // HELLO and WELCOME, START and ACK
-			hither := w.interceptAll()
+			outbound := w.interceptAll()
 			w.advanceClock(wait * ms)
-			w.deliverAll(hither)
+			w.deliverAll(outbound)
 			w.deliverAll(w.interceptAll())
 			a.link(b.id).roundTrip = rolling.Min{}
 			a.link(b.id).roundTrip.Observe(w.now, test.trip*ms)
@@ -61,7 +61,7 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 	}
 }
 
-// A large frame counts as several: what is in flight has a bound in bytes, too.
+// A large frame takes several places in the send window, which bounds the bytes in flight.
 func TestLargeFramesCountAsSeveral(t *testing.T) {
 	testkit.Long(t)
 	for _, test := range []struct{ entries, want int }{{1000, 8}, {20_000, 4}, {40_000, 2}} {
@@ -77,14 +77,14 @@ func TestLargeFramesCountAsSeveral(t *testing.T) {
 		w.advanceClock(a.cfg.Resend)
 		w.runFor(20 * ms)
 		if !a.Quiet() {
-			t.Errorf("%d entries each: not quiet", test.entries)
+			t.Errorf("%d entries each: Quiet = false, want the whole log acknowledged", test.entries)
 		}
 	}
 }
 
-// One batch a gap leaves on a link, and three that were saved a quarter of a gap apart; Tick
-// asks to be called when the next is due.
-func TestGapBetweenBatches(t *testing.T) {
+// A link sends one batch per batch interval, after a short burst at a quarter of that interval. Tick returns
+// when the next is due. The interval grows with the cluster.
+func TestBatchInterval(t *testing.T) {
 	w, a, _ := newPair(t)
 	w.advanceClock(10 * ms)
 	var sent []int64 // tenths of a ms
@@ -95,7 +95,7 @@ func TestGapBetweenBatches(t *testing.T) {
 			sent = append(sent, i)
 		}
 		if due := a.links[0].pace.Due(2 * ms); a.links[0].sent < a.Head() && a.nextTick > due {
-			t.Fatalf("Tick asks for %d, and a batch is due at %d", a.nextTick, due)
+			t.Fatalf("got the next tick at %d, want it by %d, when a batch is due", a.nextTick, due)
 		}
 		w.advanceClock(ms / 10)
 	}
@@ -106,20 +106,20 @@ func TestGapBetweenBatches(t *testing.T) {
 		a.markAlive(w.addNode("x"))
 	}
 	if got := a.Gap(); got != 11*ms/2 {
-		t.Errorf("got a gap of %d ns among 11 nodes, want 0.5 ms a node", got)
+		t.Errorf("got a batch interval of %d ns among 11 nodes, want 0.5 ms a node", got)
 	}
 }
 
 // The batch interval starts at the flush, so a batch that left late does not delay the next.
-func TestGapCountsFromTheDrain(t *testing.T) {
+func TestBatchIntervalStartsAtTheFlush(t *testing.T) {
 	w, a, _ := newPair(t)
 	w.advanceClock(10 * ms)
-	for _, busy := range []int64{0, 15, 0, 5, 19, 0} { // tenths of a ms for which the node is elsewhere
+	for _, busy := range []int64{0, 15, 0, 5, 19, 0} { // tenths of a ms between the flush and the tick
 		a.consume(1)
 		w.advanceClock(busy * ms / 10)
 		a.tick()
 		if got := len(w.intercept(sentBy(a, kindBatch))); got != 1 {
-			t.Errorf("busy for %d00 µs: got %d batches, want the drain's", busy, got)
+			t.Errorf("busy for %d00 µs: got %d batches, want 1", busy, got)
 		}
 		w.advanceClock((20 - busy) * ms / 10)
 	}

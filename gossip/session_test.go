@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// B tells A (0, 1], A applies it and later forgets B; then B's old frames
-// arrive once more, all of them.
+// Replaying all frames of a session applies nothing again, even after the receiver has forgotten the origin.
 func TestLateFramesOfADeadSession(t *testing.T) {
 	w, b, a := newPair(t)
 	w.intercept(sentBy(b, kindHello))
@@ -24,28 +23,27 @@ func TestLateFramesOfADeadSession(t *testing.T) {
 		w.deliverAll(now)
 	}
 	if n, _ := a.Number(b.id); n != 1 {
-		t.Fatalf("got number %d, want 1", n)
+		t.Fatalf("got applied number %d, want 1", n)
 	}
 	for _, forgotten := range []bool{false, true} {
 		if forgotten {
 			w.advanceClock(a.sourceTTL() + 1)
 			a.tick()
 			if _, known := a.Number(b.id); known {
-				t.Fatal("the number of a silent origin is kept for ever")
+				t.Fatal("setup: the silent origin's applied number is still known, want it forgotten")
 			}
 		}
-		charges := len(a.deltas)
+		before := len(a.deltas)
 		w.deliverAll(old)
 		w.deliverAll(old)
-		if got := len(a.deltas) - charges; got != 0 {
-			t.Errorf("forgotten %v: old frames were applied again: %d charges", forgotten, got)
+		if got := len(a.deltas) - before; got != 0 {
+			t.Errorf("forgotten %v: got %d deltas from replayed frames, want 0", forgotten, got)
 		}
 		w.interceptAll()
 	}
 }
 
-// A HELLO of an earlier session, or one more of a session that is open, is not
-// answered and changes nothing.
+// A HELLO of an earlier session, or a duplicate in an established one, gets no reply and changes nothing.
 func TestLateHelloIsNotAnswered(t *testing.T) {
 	w, b, a := newPair(t)
 	b.closeStream(a)
@@ -61,7 +59,7 @@ func TestLateHelloIsNotAnswered(t *testing.T) {
 	w.deliverAll(first)
 	w.deliverAll(second)
 	if len(w.wire) > 0 || a.sources[b.id].receivedAt == w.now || !b.Quiet() {
-		t.Errorf("got answers %v, quiet %v", w.wire, b.Quiet())
+		t.Errorf("got replies %v, quiet %v; want none, true", w.wire, b.Quiet())
 	}
 }
 
@@ -82,27 +80,27 @@ func TestForeignFramesChangeNothing(t *testing.T) {
 	for name, h := range others {
 		w.deliver(packet{b, a, encodeBatch(h, batch.batch, batch.body)})
 		if n, _ := a.Number(b.id); n != 0 || len(a.deltas) > 0 || len(w.wire) > 0 {
-			t.Errorf("a batch with another %s: got number %d, %d charges, %d answers", name, n, len(a.deltas), len(w.wire))
+			t.Errorf("a batch with another %s: got applied number %d, %d deltas, %d replies; want all 0", name, n, len(a.deltas), len(w.wire))
 		}
 	}
 	w.deliver(packet{b, a, encodeBatch(h, batch.batch, batch.body)})
-	answer := w.intercept(sentBy(a, kindAck))[0]
-	good := answer.frame()
+	reply := w.intercept(sentBy(a, kindAck))[0]
+	good := reply.frame()
 	for name, h := range others {
 		h.kind = kindAck
 		w.deliver(packet{a, b, encodeFrame(h, good.ack)})
 		if b.links[0].cursor != 0 {
-			t.Fatalf("an acknowledgement with another %s was believed", name)
+			t.Fatalf("an ACK with another %s: got cursor %d, want 0", name, b.links[0].cursor)
 		}
 	}
-	w.deliver(answer)
+	w.deliver(reply)
 	if !b.Quiet() {
-		t.Error("the true acknowledgement was not believed")
+		t.Error("Quiet = false after the valid ACK, want true")
 	}
 }
 
-// The START is repeated until it is acknowledged, then the link redials, though
-// there is nothing to send; until then the origin is not quiet.
+// An unacknowledged START is repeated until the link times out and redials, even if the log is empty. Quiet
+// is false until a START is acknowledged.
 func TestStartIsRepeatedUntilAcknowledged(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.addNode("a"), w.addNode("b")
@@ -130,11 +128,11 @@ func TestStartIsRepeatedUntilAcknowledged(t *testing.T) {
 	a.openStream(b)
 	w.runUntilIdle()
 	if !a.Quiet() {
-		t.Error("not quiet after a whole opening")
+		t.Error("Quiet = false after a complete handshake, want true")
 	}
 }
 
-// A HELLO is repeated, too: the peer answers only once its own stream is there.
+// HELLO is repeated, because the peer can reply only once its own stream is open.
 func TestHelloIsRepeatedUntilWelcomed(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.addNode("a"), w.addNode("b")
@@ -144,11 +142,11 @@ func TestHelloIsRepeatedUntilWelcomed(t *testing.T) {
 	w.interceptAll()
 	w.runFor(400 * ms)
 	if !a.Quiet() || len(a.redials) > 0 {
-		t.Errorf("a lost HELLO: quiet %v, redials %v", a.Quiet(), a.redials)
+		t.Errorf("a lost HELLO: quiet %v, redials %v; want true, none", a.Quiet(), a.redials)
 	}
 }
 
-// A START above the receiver's number is loss, and counted.
+// If START resumes above the applied number, the peer counts the log records in between as lost, and warns.
 func TestStartAboveTheNumberIsCounted(t *testing.T) {
 	w, a, b := newPair(t)
 	a.consume(1)
@@ -158,7 +156,7 @@ func TestStartAboveTheNumberIsCounted(t *testing.T) {
 	a.consume(2)
 	a.consume(3)
 	w.advanceClock(a.cfg.PartitionMemory + 1)
-	a.tick() // b's cursor is forgotten, and with it drains 2 and 3
+	a.tick() // b's cursor is forgotten, and with it log records 2 and 3
 	if entries, _ := a.Size(); entries != 0 {
 		t.Fatalf("got %d entries in the log, want 0", entries)
 	}
@@ -166,7 +164,7 @@ func TestStartAboveTheNumberIsCounted(t *testing.T) {
 	a.openStream(b)
 	w.runUntilIdle()
 	if n, _ := b.Number(a.id); n != 3 || b.Lost() != 2 {
-		t.Errorf("got number %d, lost %d; want 3, 2", n, b.Lost())
+		t.Errorf("got applied number %d, lost %d; want 3, 2", n, b.Lost())
 	}
 	if len(b.notes) != 1 {
 		t.Errorf("got notes %v, want one", b.notes)
@@ -186,12 +184,12 @@ func TestStartBelowTheNumberIsRefused(t *testing.T) {
 	h := header{kindStart, a.id, b.id, a.link(b.id).session, nonce}
 	w.deliver(packet{a, b, encodeFrame(h, &start{Numbers: []uint64{0}, Parts: 1, Sent: w.now})})
 	if n, _ := b.Number(a.id); n != 1 || b.Heard() || len(w.wire) > 0 {
-		t.Errorf("got number %d, heard %v, answers %v; want 1, false, none", n, b.Heard(), w.wire)
+		t.Errorf("got applied number %d, session established %v, replies %v; want 1, false, none", n, b.Heard(), w.wire)
 	}
 }
 
-// A member whose stream never comes keeps nobody from being ready for longer than JoinTimeout,
-// unless it is the only one.
+// A member that establishes no session delays readiness (Ledger.Heard) by at most JoinTimeout, unless no
+// member has established one.
 func TestUnreachableMembersArePassedOver(t *testing.T) {
 	w := newWorld(t)
 	a, b, c := w.addNode("a"), w.addNode("b"), w.addNode("c")
@@ -204,11 +202,11 @@ func TestUnreachableMembersArePassedOver(t *testing.T) {
 		do   func()
 		want bool
 	}{
-		{"two that are silent", func() {}, false},
-		{"and stay so", func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, false},
-		{"one that is heard", func() { b.openStream(a); w.runFor(10 * ms) }, true},
-		{"the other dead and back", func() { a.markDead(c); a.markAlive(c) }, false},
-		{"but silent", func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, true},
+		{"both peers are silent", func() {}, false},
+		{"both are silent after JoinTimeout", func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, false},
+		{"b establishes a session", func() { b.openStream(a); w.runFor(10 * ms) }, true},
+		{"c dies and returns", func() { a.markDead(c); a.markAlive(c) }, false},
+		{"c is silent after JoinTimeout", func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, true},
 	} {
 		step.do()
 		if got := a.Ledger.Heard(w.now); got != step.want {
@@ -217,8 +215,8 @@ func TestUnreachableMembersArePassedOver(t *testing.T) {
 	}
 }
 
-// News is as old as it was when its charges were applied, not when it came.
-func TestWhatApplyingTookCounts(t *testing.T) {
+// The worst replication lag includes the longest delay between receiving deltas and applying them.
+func TestLagIncludesTheTimeToApply(t *testing.T) {
 	w, a, b := newPair(t)
 	b.openStream(a)
 	w.runFor(10 * ms)
@@ -226,12 +224,12 @@ func TestWhatApplyingTookCounts(t *testing.T) {
 	a.Took(w.now, 3*ms)
 	a.Took(w.now, ms)
 	if got := a.Links(w.now)[0].LagMax - before; got != 3*ms {
-		t.Errorf("the worst news is %d ns older, want 3 ms", got)
+		t.Errorf("LagMax grew by %d ns, want 3 ms", got)
 	}
 }
 
-// A peer comes back after its cursor was given up, and before it has forgotten our
-// number: the new session must be newer to it than the ones it knows.
+// Session numbers keep increasing after a peer's cursor is freed. The peer may still remember the earlier
+// sessions, and would ignore a lower number.
 func TestSessionsGoOnAfterACursorIsFreed(t *testing.T) {
 	w, a, b := newPair(t)
 	for range 3 {
@@ -248,6 +246,6 @@ func TestSessionsGoOnAfterACursorIsFreed(t *testing.T) {
 	a.consume(4)
 	w.runUntilIdle()
 	if n, _ := b.Number(a.id); n != 1 || !a.Quiet() {
-		t.Errorf("got number %d, quiet %v: the link is dead", n, a.Quiet())
+		t.Errorf("got applied number %d, quiet %v; want 1, true", n, a.Quiet())
 	}
 }

@@ -6,11 +6,11 @@ import "testing"
 // the applied sequence number advances.
 func TestOverdue(t *testing.T) {
 	w, a, b := newPair(t)
-	look := func() LinkStats { return b.Links(w.now)[0] }
+	stats := func() LinkStats { return b.Links(w.now)[0] }
 	a.consume(1)
 	w.runUntilIdle()
-	if s := look(); s.Overdue != 0 {
-		t.Errorf("got news overdue for %d in step", s.Overdue)
+	if s := stats(); s.Overdue != 0 {
+		t.Errorf("got overdue %d with everything applied, want 0", s.Overdue)
 	}
 	start := w.now
 	for range 28 { // less than Timeout
@@ -23,21 +23,22 @@ func TestOverdue(t *testing.T) {
 		}))
 		w.interceptAll()
 	}
-	s := look()
+	s := stats()
 	if want := w.now - start - a.cfg.Keepalive; s.Overdue != want || s.Lag < want || s.LagMax < want {
 		t.Errorf("got overdue %d, lags %d and %d, want %d at least", s.Overdue, s.Lag, s.LagMax, want)
 	}
 	if s.HeardAt < start+1000*ms {
-		t.Errorf("last heard after %d: the test cut more than it should", s.HeardAt-start)
+		t.Errorf("setup: the last frame arrived after %d ns, want frames for at least 1 s", s.HeardAt-start)
 	}
 	w.autoRedial = true
 	w.runFor(2000 * ms)
-	if s := look(); s.Overdue != 0 || s.Lag > 2000*ms {
-		t.Errorf("got overdue %d, lag %d once the number has moved", s.Overdue, s.Lag)
+	if s := stats(); s.Overdue != 0 || s.Lag > 2000*ms {
+		t.Errorf("got overdue %d, lag %d once the number has moved; want 0 and at most 2 s", s.Overdue, s.Lag)
 	}
 }
 
-// A member that was never heard of is overdue from when it came up, again after a death.
+// A member that has sent nothing is overdue from when it came up. That time starts again if it dies and
+// returns.
 func TestOverdueFromTheStart(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.addNode("a"), w.addNode("b")
@@ -46,7 +47,7 @@ func TestOverdueFromTheStart(t *testing.T) {
 		w.advanceClock(3000 * ms)
 		a.markAlive(b)
 		if s := a.Links(w.now)[0]; s.Overdue != 3000*ms-a.cfg.Keepalive || s.LagMax != s.Overdue {
-			t.Errorf("got overdue %d, lag %d after 3 s of silence", s.Overdue, s.LagMax)
+			t.Errorf("got overdue %d, lag %d after 3 s of silence, want 3 s less one keepalive for both", s.Overdue, s.LagMax)
 		}
 		a.markDead(b)
 	}

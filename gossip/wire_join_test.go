@@ -9,7 +9,7 @@ import (
 
 var uints = rapid.SliceOfN(rapid.Uint64(), 0, 5)
 
-// joinMessages draws one frame of each kind that joining has.
+// joinMessages draws one frame of each kind that a state transfer uses.
 var joinMessages = map[string]func(t *rapid.T) (want frame, data []byte){
 	"holding": func(t *rapid.T) (frame, []byte) {
 		m := holding{rapid.Uint64().Draw(t, "from"), rapid.Int64().Draw(t, "sent")}
@@ -38,12 +38,12 @@ var joinMessages = map[string]func(t *rapid.T) (want frame, data []byte){
 	},
 }
 
-// encodeChunk is a whole CHUNK.
+// encodeChunk returns a complete CHUNK frame.
 func encodeChunk(h header, m *chunk, body []byte) []byte {
 	return slices.Concat(encodeFramePrefix(h, m, body), body)
 }
 
-// normalJoin is f with no difference between nil and empty.
+// normalizeJoin sets the empty slices of a state transfer's frame to nil, for comparison.
 func normalizeJoin(f frame) frame {
 	switch {
 	case f.want != nil:
@@ -62,7 +62,7 @@ func normalizeJoin(f frame) frame {
 	return f
 }
 
-// joinSamples are a sound frame of each kind of joining, and a body of rows.
+// joinSamples returns a valid frame of each kind that a state transfer uses, and then a body of rows.
 func joinSamples() [][]byte {
 	h := header{origin: 1, peer: 2, session: 1, nonce: 1 << 63}
 	of := func(kind uint8) header { h := h; h.kind = kind; return h }
@@ -76,7 +76,7 @@ func joinSamples() [][]byte {
 	}
 }
 
-// rowBody has all that a body of rows can have.
+// rowBody returns a chunk's body with a definition, holds, and rows of every shape.
 func rowBody() []byte {
 	var holds []Held
 	for i, r := range someRecords()[:2] {
@@ -85,8 +85,8 @@ func rowBody() []byte {
 	return encodeRows(4, []Definition{{1, "api", "10/s"}}, someRows(30), holds, 1<<20)[0]
 }
 
-// Every truncation of a frame is an error, wherever it ends; so is every one of a body.
-func TestJoinFramesCutAnywhere(t *testing.T) {
+// A state transfer's frame or body is an error if it is truncated at any byte.
+func TestTruncatedJoinFramesAreRejected(t *testing.T) {
 	samples := joinSamples()
 	for i, data := range samples {
 		decode := func(data []byte) error { _, err := decodeFrame(data); return err }
@@ -98,22 +98,22 @@ func TestJoinFramesCutAnywhere(t *testing.T) {
 		}
 		for end := range data {
 			if err := decode(data[:end]); err == nil {
-				t.Errorf("sample %d: got no error of %d bytes of %d", i, end, len(data))
+				t.Errorf("sample %d: decoded the first %d of %d bytes, want an error", i, end, len(data))
 			}
 		}
 	}
 }
 
-// What a frame of joining claims and cannot be is refused.
-func TestUnsoundJoinFrames(t *testing.T) {
+// A CHUNK or WANT whose chunks or parts are out of range is an error.
+func TestInvalidJoinFramesAreRejected(t *testing.T) {
 	h := header{kindChunk, 1, 2, 1, 1}
 	body := []byte{0x94, 0x90, 0x90, 0x90, 0xc4, 0}
 	for name, m := range map[string]chunk{
-		"no chunk":            {From: 3, To: 3, Parts: 1},
-		"back":                {From: 3, To: 2, Parts: 1},
-		"more than there are": {From: 3, To: Chunks + 1, Parts: 1},
-		"no part":             {From: 3, To: 4},
-		"a part beyond":       {From: 3, To: 4, Part: 1, Parts: 1},
+		"empty range":       {From: 3, To: 3, Parts: 1},
+		"reversed range":    {From: 3, To: 2, Parts: 1},
+		"too many chunks":   {From: 3, To: Chunks + 1, Parts: 1},
+		"no part":           {From: 3, To: 4},
+		"part out of range": {From: 3, To: 4, Part: 1, Parts: 1},
 	} {
 		if _, err := decodeFrame(encodeChunk(h, &m, body)); err == nil {
 			t.Errorf("CHUNK, %s: got no error", name)
@@ -121,6 +121,6 @@ func TestUnsoundJoinFrames(t *testing.T) {
 	}
 	h.kind = kindWant
 	if _, err := decodeFrame(encodeFrame(h, &want{Chunk: Chunks})); err == nil {
-		t.Error("WANT of a chunk that is not: got no error")
+		t.Error("decoded a WANT for a chunk out of range, want an error")
 	}
 }
