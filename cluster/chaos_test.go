@@ -18,23 +18,23 @@ func TestChaos(t *testing.T) {
 	const size, rounds = 5, 25
 	for seed := range testkit.Seeds(t, testkit.Size(1, 3, 20)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			inBubble(t, func(r *rig) {
+			withNetwork(t, func(r *testNetwork) {
 				if seed%2 == 1 {
-					r.keys = [][]byte{key(1), key(2)}
+					r.keys = [][]byte{clusterKey(1), clusterKey(2)}
 				}
-				dice := rand.New(rand.NewPCG(seed, 0))
+				rng := rand.New(rand.NewPCG(seed, 0))
 				r.net.SetFaults(memnet.Faults{Loss: 0.02, Duplicate: 0.05, Reorder: 0.05, Delay: time.Millisecond, Jitter: 5 * time.Millisecond})
 				ip := func(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 				nodes := make([]*node, size)
-				start := func(i, life int) {
-					nodes[i] = r.start(fmt.Sprint("n", i), ip(i), uint64(100*life+i+1), ip(0), ip(1))
+				start := func(i, generation int) {
+					nodes[i] = r.start(fmt.Sprint("n", i), ip(i), uint64(100*generation+i+1), ip(0), ip(1))
 				}
 				for i := range nodes {
 					start(i, 0)
 				}
 				for round := range rounds {
-					i, j := dice.IntN(size), dice.IntN(size)
-					switch dice.IntN(7) {
+					i, j := rng.IntN(size), rng.IntN(size)
+					switch rng.IntN(7) {
 					case 0:
 						r.net.Split(ip(i))
 					case 1:
@@ -50,14 +50,14 @@ func TestChaos(t *testing.T) {
 						start(i, round+1)
 					case 6:
 						if seed%2 == 1 {
-							nodes[i].SetKeys([][]byte{key(byte(1 + round%2)), key(byte(2 - round%2))})
+							nodes[i].SetKeys([][]byte{clusterKey(byte(1 + round%2)), clusterKey(byte(2 - round%2))})
 						}
 					}
-					time.Sleep(time.Duration(dice.Int64N(int64(5 * time.Second))))
+					time.Sleep(time.Duration(rng.Int64N(int64(5 * time.Second))))
 				}
 				r.net.Heal()
 				r.net.SetFaults(memnet.Faults{Delay: time.Millisecond})
-				r.within(30*time.Second, "all are linked", func() bool {
+				r.waitFor(30*time.Second, "all are linked", func() bool {
 					for _, n := range nodes {
 						var others []uint64
 						for _, o := range nodes {
@@ -65,36 +65,37 @@ func TestChaos(t *testing.T) {
 								others = append(others, o.Incarnation())
 							}
 						}
-						if !n.linked(others...) {
+						if !n.linkedTo(others...) {
 							return false
 						}
 					}
 					return true
 				})
 				for _, n := range nodes {
-					n.checkOrder(r)
+					n.checkEventOrder(r)
 				}
 			})
 		})
 	}
 }
 
-// checkOrder holds the events of each member against what Event promises.
-func (n *node) checkOrder(r *rig) {
+// checkEventOrder checks that each member's events come in the order that [Event] documents: its link opens
+// only while it is up, and closes before it goes down.
+func (n *node) checkEventOrder(r *testNetwork) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	type condition struct{ up, link bool }
-	members := map[uint64]*condition{}
+	type memberState struct{ up, link bool }
+	members := map[uint64]*memberState{}
 	for i, e := range n.events {
 		c := members[e.Member.Incarnation]
 		if c == nil {
-			c = &condition{}
+			c = &memberState{}
 			members[e.Member.Incarnation] = c
 		}
 		ok := false
 		switch e.Kind {
 		case MemberUp:
-			ok, c.up = !c.link, true // again, if it moved
+			ok, c.up = !c.link, true // repeats if the member's address changes
 		case MemberDown:
 			ok, c.up = c.up && !c.link, false
 		case LinkUp:
@@ -103,7 +104,7 @@ func (n *node) checkOrder(r *rig) {
 			ok, c.link = c.link, false
 		}
 		if !ok {
-			r.Errorf("%s: event %d, %s %s, does not fit those before", n.cfg.Name, i, e.Kind, e.Member.Name)
+			r.Errorf("%s: event %d, %s %s, is out of order; want member up, link up, link down, member down", n.cfg.Name, i, e.Kind, e.Member.Name)
 		}
 	}
 }

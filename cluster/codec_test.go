@@ -13,6 +13,8 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
+// A member's metadata survives encoding, even with trailing bytes from a later version. Truncated or invalid
+// metadata is an error.
 func TestMeta(t *testing.T) {
 	for _, m := range []meta{
 		{1, 0, "a", 0},
@@ -25,17 +27,18 @@ func TestMeta(t *testing.T) {
 		}
 		for n := range b {
 			if _, err := decodeMeta(b[:n]); err == nil {
-				t.Errorf("%d bytes of %d were enough", n, len(b))
+				t.Errorf("decoding %d of %d bytes succeeded, want an error", n, len(b))
 			}
 		}
 	}
 	for _, bad := range []meta{{0, 1, "a", 0}, {1, 1, "", 0}, {1, 1, strings.Repeat("x", validate.MaxName+1), 0}} {
 		if _, err := decodeMeta(bad.encode()); err == nil {
-			t.Errorf("%v was decoded", bad)
+			t.Errorf("decoding %v succeeded, want an error", bad)
 		}
 	}
 }
 
+// Any metadata that decodes is unchanged by encoding and decoding it again.
 func FuzzMeta(f *testing.F) {
 	f.Add(meta{1, 2, "a", 0}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -49,6 +52,7 @@ func FuzzMeta(f *testing.F) {
 	})
 }
 
+// Any preamble that decodes is unchanged by encoding and decoding it again.
 func FuzzPreamble(f *testing.F) {
 	f.Add(preamble{from: 1, to: 2, label: "label", name: "name"}.encode()[1:])
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -62,20 +66,21 @@ func FuzzPreamble(f *testing.F) {
 	})
 }
 
-// still is a stream of these bytes.
-type still struct {
+// readerConn is a net.Conn that reads from Reader and ignores read deadlines.
+type readerConn struct {
 	net.Conn
 	io.Reader
 }
 
-func (s still) Read(b []byte) (int, error)      { return s.Reader.Read(b) }
-func (s still) SetReadDeadline(time.Time) error { return nil }
+func (s readerConn) Read(b []byte) (int, error)      { return s.Reader.Read(b) }
+func (s readerConn) SetReadDeadline(time.Time) error { return nil }
 
+// For any input, each frame that the reader returns is the bytes that follow its header.
 func FuzzFrames(f *testing.F) {
 	f.Add([]byte("\x00\x00\x00\x03abc\x00\x00\x00\x00"))
 	f.Add([]byte("\x00\x10\x00\x01abc"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r := newFrameReader(still{Reader: bytes.NewReader(b)})
+		r := newFrameReader(readerConn{Reader: bytes.NewReader(b)})
 		read := 0
 		for {
 			frame, err := r.next()
@@ -84,31 +89,32 @@ func FuzzFrames(f *testing.F) {
 			}
 			at := read + frameHead
 			if !bytes.Equal(frame, b[at:at+len(frame)]) {
-				t.Fatalf("frame at %d is not what was written", read)
+				t.Fatalf("got the frame %q at offset %d, want %q", frame, read, b[at:at+len(frame)])
 			}
 			read = at + len(frame)
 		}
 	})
 }
 
-// A length alone makes nobody allocate.
+// A header that announces 1 MiB does not make the reader allocate that much before the bytes arrive.
 func TestFrameMemoryGrowsWithBytes(t *testing.T) {
-	pieces := 0
-	r := newFrameReader(still{Reader: readerFunc(func(b []byte) (int, error) {
-		pieces++
-		if pieces == 1 {
+	reads := 0
+	r := newFrameReader(readerConn{Reader: readerFunc(func(b []byte) (int, error) {
+		reads++
+		if reads == 1 {
 			return copy(b, "\x00\x10\x00\x00"), nil
 		}
 		if len(b) > 2*firstGrowth {
-			t.Errorf("asked for %d bytes before any came", len(b))
+			t.Errorf("got a buffer of %d bytes before any payload arrived, want at most %d", len(b), 2*firstGrowth)
 		}
 		return 0, io.EOF
 	})})
 	if _, err := r.next(); !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an EOF error", err)
 	}
 }
 
+// readerFunc adapts a function to io.Reader.
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
@@ -120,12 +126,12 @@ func TestFrameMemoryIsReusedOnRequest(t *testing.T) {
 		stream = append(binary.BigEndian.AppendUint32(stream, uint32(n)), bytes.Repeat([]byte{byte(i)}, n)...)
 	}
 	for _, reuse := range []bool{false, true} {
-		r := newFrameReader(still{Reader: bytes.NewReader(stream)})
+		r := newFrameReader(readerConn{Reader: bytes.NewReader(stream)})
 		var previous []byte
 		for i, n := range sizes {
 			frame, err := r.next()
 			if err != nil || !bytes.Equal(frame, bytes.Repeat([]byte{byte(i)}, n)) {
-				t.Fatalf("reuse %v: frame %d is wrong: %d bytes, error %v", reuse, i, len(frame), err)
+				t.Fatalf("reuse %v, frame %d: got %d bytes, %v, want the %d that were written", reuse, i, len(frame), err, n)
 			}
 			want := reuse && n <= cap(previous) && cap(previous) <= maxSpare
 			if shared := i > 0 && &frame[0] == &previous[0]; shared != want {

@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// startWith opens a node at ip with the given seeds, resolver and advertised address.
-func (r *rig) startWith(ip string, incarnation uint64, cfg Config) *node {
-	n := &node{host: r.net.Host(ip), ip: ip, log: &lines{}}
+// startWithConfig opens a node at ip, which is also its name. cfg supplies settings such as seeds and a
+// resolver.
+func (r *testNetwork) startWithConfig(ip string, incarnation uint64, cfg Config) *node {
+	n := &node{host: r.net.Host(ip), ip: ip, log: &logBuffer{}}
 	cfg.Name, cfg.Incarnation, cfg.Label = ip, incarnation, "test"
-	cfg.Transport, cfg.Logger, cfg.Change = n.host, n.log.logger(), n.change
+	cfg.Transport, cfg.Logger, cfg.Change = n.host, n.log.logger(), n.recordEvent
 	return r.open(n, cfg)
 }
 
@@ -19,19 +20,19 @@ func TestRestartedSeedIsFound(t *testing.T) {
 	for _, seed := range []string{"10.0.0.1:7946", "first:7946", "dns+all:7946"} {
 		for _, downtime := range []time.Duration{0, 3 * time.Second, 70 * time.Second} {
 			t.Run(fmt.Sprint(seed, "/", downtime), func(t *testing.T) {
-				inBubble(t, func(r *rig) {
-					z := &zone{}
-					z.set("first", "10.0.0.1")
-					z.set("all", "10.0.0.1", "10.0.0.2", "10.0.0.3")
-					cfg := Config{Join: []string{seed}, Resolver: z}
+				withNetwork(t, func(r *testNetwork) {
+					dns := &fakeResolver{}
+					dns.set("first", "10.0.0.1")
+					dns.set("all", "10.0.0.1", "10.0.0.2", "10.0.0.3")
+					cfg := Config{Join: []string{seed}, Resolver: dns}
 					a := r.start("a", "10.0.0.1", 1)
-					r.startWith("10.0.0.2", 2, cfg)
-					r.startWith("10.0.0.3", 3, cfg)
-					r.within(5*time.Second, "the cluster forms", func() bool { return a.linked(2, 3) })
+					r.startWithConfig("10.0.0.2", 2, cfg)
+					r.startWithConfig("10.0.0.3", 3, cfg)
+					r.waitFor(5*time.Second, "the cluster forms", func() bool { return a.linkedTo(2, 3) })
 					a.Close(r.Context())
 					time.Sleep(downtime)
 					a = r.start("a", "10.0.0.1", 4)
-					r.within(2*time.Second, "the seed is found", func() bool { return a.linked(2, 3) })
+					r.waitFor(2*time.Second, "the seed is found", func() bool { return a.linkedTo(2, 3) })
 				})
 			})
 		}
@@ -45,25 +46,25 @@ func TestSilentSeedsDoNotDelayJoining(t *testing.T) {
 	}
 	for name, seeds := range map[string][]string{"list": addrs, "name": {"dns+pods:7946"}} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(r *rig) {
-				z := &zone{}
-				z.set("pods", ips...)
+			withNetwork(t, func(r *testNetwork) {
+				dns := &fakeResolver{}
+				dns.set("pods", ips...)
 				for _, ip := range ips[:len(ips)-1] {
 					r.net.Cut("10.0.0.2", ip)
 				}
 				r.start("a", "10.0.1.1", 1)
-				b := r.startWith("10.0.0.2", 2, Config{Join: seeds, Resolver: z})
-				r.within(time.Second, "the live seed is joined", func() bool { return b.linked(1) })
+				b := r.startWithConfig("10.0.0.2", 2, Config{Join: seeds, Resolver: dns})
+				r.waitFor(time.Second, "the live seed is joined", func() bool { return b.linkedTo(1) })
 			})
 		})
 	}
 }
 
 func TestDuplicateAddressIsLogged(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		a := r.startWith("10.0.0.1", 1, Config{Advertise: "172.17.0.1"})
+	withNetwork(t, func(r *testNetwork) {
+		a := r.startWithConfig("10.0.0.1", 1, Config{Advertise: "172.17.0.1"})
 		time.Sleep(time.Second)
-		r.startWith("10.0.0.2", 2, Config{Advertise: "172.17.0.1", Join: []string{"10.0.0.1:7946"}})
+		r.startWithConfig("10.0.0.2", 2, Config{Advertise: "172.17.0.1", Join: []string{"10.0.0.1:7946"}})
 		time.Sleep(time.Minute)
 		if got := a.log.count("level=ERROR", "advertises this node's address"); got != 1 {
 			r.Errorf("got %d errors, want 1:\n%s", got, a.log)
@@ -73,8 +74,8 @@ func TestDuplicateAddressIsLogged(t *testing.T) {
 
 func TestUnbracketedPortIsLogged(t *testing.T) {
 	for advertise, want := range map[string]int{"fd00::5:7946": 1, "[fd00::5]:7946": 0, "[fd00::5:7946]": 0, "fd00::5": 0, "10.0.0.1:7946": 0} {
-		inBubble(t, func(r *rig) {
-			if got := r.startWith("fd00::5", 1, Config{Advertise: advertise}).log.warnings("brackets"); got != want {
+		withNetwork(t, func(r *testNetwork) {
+			if got := r.startWithConfig("fd00::5", 1, Config{Advertise: advertise}).log.warnings("brackets"); got != want {
 				r.Errorf("%s: got %d warnings, want %d", advertise, got, want)
 			}
 		})

@@ -8,19 +8,23 @@ import (
 	"time"
 )
 
-// at is a moment so many seconds into a test.
-func at(s float64) time.Time {
+// atSecond returns the time s seconds after the start of a test.
+func atSecond(s float64) time.Time {
 	return time.Unix(1e9, 0).Add(time.Duration(s * float64(time.Second)))
 }
 
-func see(name string, incarnation, start uint64, addr string) sighting {
+// newSighting returns memberlist's report of a live member. start is the time at which the member started.
+func newSighting(name string, incarnation, start uint64, addr string) sighting {
 	return sighting{meta{incarnation, start, name, 0}, addr}
 }
 
+// The roster turns memberlist's reports into events. Of the live incarnations at one address, only the one
+// that started last is up, and a member that has left never returns. "b/2@B" is node b, incarnation 2, at
+// address B.
 func TestRoster(t *testing.T) {
 	type step struct {
 		do   func(r *roster, now time.Time) []Event
-		want string
+		want string // the events that the step causes
 	}
 	seen := func(s sighting, want string) step {
 		return step{func(r *roster, now time.Time) []Event { return r.seen(s, now) }, want}
@@ -36,75 +40,76 @@ func TestRoster(t *testing.T) {
 		steps []step
 		want  string // members at the end
 	}{
-		{"comes and goes", []step{
-			seen(see("b", 2, 10, "B"), "member up b/2@B alive"),
-			seen(see("b", 2, 10, "B"), ""),
+		{"dies and returns", []step{
+			seen(newSighting("b", 2, 10, "B"), "member up b/2@B alive"),
+			seen(newSighting("b", 2, 10, "B"), ""),
 			lost(2, "member down b/2@B dead"),
 			lost(2, ""),
-			seen(see("b", 2, 10, "B"), "member up b/2@B alive"),
+			seen(newSighting("b", 2, 10, "B"), "member up b/2@B alive"),
 		}, "b/2 alive"},
 		{"leaves for good", []step{
-			seen(see("b", 2, 10, "B"), "member up b/2@B alive"),
+			seen(newSighting("b", 2, 10, "B"), "member up b/2@B alive"),
 			leave(2, "member down b/2@B left"),
-			seen(see("b", 2, 10, "B"), ""),
+			seen(newSighting("b", 2, 10, "B"), ""),
 			lost(2, ""),
 		}, "b/2 left"},
 		{"moves", []step{
-			seen(see("b", 2, 10, "B"), "member up b/2@B alive"),
-			seen(see("b", 2, 10, "C"), "member up b/2@C alive"),
+			seen(newSighting("b", 2, 10, "B"), "member up b/2@B alive"),
+			seen(newSighting("b", 2, 10, "C"), "member up b/2@C alive"),
 		}, "b/2 alive"},
 		{"restarts at its address", []step{
-			seen(see("b", 2, 10, "B"), "member up b/2@B alive"),
-			seen(see("b", 3, 20, "B"), "member down b/2@B dead, member up b/3@B alive"),
+			seen(newSighting("b", 2, 10, "B"), "member up b/2@B alive"),
+			seen(newSighting("b", 3, 20, "B"), "member down b/2@B dead, member up b/3@B alive"),
 			lost(2, ""),
 		}, "b/2 dead, b/3 alive"},
-		{"an old incarnation heard of late", []step{
-			seen(see("b", 3, 20, "B"), "member up b/3@B alive"),
-			seen(see("b", 2, 10, "B"), ""),
+		{"an old incarnation is reported late", []step{
+			seen(newSighting("b", 3, 20, "B"), "member up b/3@B alive"),
+			seen(newSighting("b", 2, 10, "B"), ""),
 			lost(2, ""),
 		}, "b/2 dead, b/3 alive"},
 		{"restarts with its clock set back", []step{
-			seen(see("b", 2, 20, "B"), "member up b/2@B alive"),
-			seen(see("b", 3, 10, "B"), ""),
+			seen(newSighting("b", 2, 20, "B"), "member up b/2@B alive"),
+			seen(newSighting("b", 3, 10, "B"), ""),
 			lost(2, "member down b/2@B dead, member up b/3@B alive"),
 		}, "b/2 dead, b/3 alive"},
 		{"restarts under another name", []step{
-			seen(see("b", 2, 10, "B"), "member up b/2@B alive"),
-			seen(see("x", 3, 20, "B"), "member down b/2@B dead, member up x/3@B alive"),
+			seen(newSighting("b", 2, 10, "B"), "member up b/2@B alive"),
+			seen(newSighting("x", 3, 20, "B"), "member down b/2@B dead, member up x/3@B alive"),
 		}, "b/2 dead, x/3 alive"},
 		{"restarts at the same millisecond", []step{
-			seen(see("b", 3, 10, "B"), "member up b/3@B alive"),
-			seen(see("b", 2, 10, "B"), ""),
+			seen(newSighting("b", 3, 10, "B"), "member up b/3@B alive"),
+			seen(newSighting("b", 2, 10, "B"), ""),
 		}, "b/2 dead, b/3 alive"},
 		{"two of one name", []step{
-			seen(see("b", 2, 10, "B"), "member up b/2@B alive"),
-			seen(see("b", 3, 20, "C"), "member up b/3@C alive"),
+			seen(newSighting("b", 2, 10, "B"), "member up b/2@B alive"),
+			seen(newSighting("b", 3, 20, "C"), "member up b/3@C alive"),
 		}, "b/2 alive, b/3 alive"},
-		{"this node's own past", []step{
-			seen(see("a", 9, 999, "A"), ""),
-			seen(see("a", 1, 1, "A"), ""),
+		{"this node's earlier incarnation", []step{
+			seen(newSighting("a", 9, 999, "A"), ""),
+			seen(newSighting("a", 1, 1, "A"), ""),
 		}, "a/9 dead"},
-		{"nobody knows whom", []step{lost(7, ""), leave(7, "")}, ""},
+		{"an unknown member", []step{lost(7, ""), leave(7, "")}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRoster(Member{Name: "a", Addr: "A", Incarnation: 1, Self: true}, 5)
 			for i, s := range tt.steps {
 				var got []string
-				for _, e := range s.do(r, at(float64(i))) {
+				for _, e := range s.do(r, atSecond(float64(i))) {
 					got = append(got, fmt.Sprintf("%v %s/%d@%s %v", e.Kind, e.Member.Name, e.Member.Incarnation, e.Member.Addr, e.Member.State))
 				}
 				if g := strings.Join(got, ", "); g != s.want {
 					t.Errorf("step %d: got %q, want %q", i, g, s.want)
 				}
 			}
-			if got := others(r); got != tt.want {
+			if got := describePeers(r); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
 	}
 }
 
-func others(r *roster) string {
+// describePeers lists the members other than this node, as in "b/2 dead, b/3 alive".
+func describePeers(r *roster) string {
 	var got []string
 	for _, m := range r.members() {
 		if !m.Self {
@@ -114,68 +119,72 @@ func others(r *roster) string {
 	return strings.Join(got, ", ")
 }
 
+// A sweep forgets a member that is down, here b/2, if it left over a minute ago, has been dead for too long,
+// or has been replaced at its address or under its name. It keeps the newest maxLost dead members.
 func TestSweep(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		others []sighting // that live
-		left   bool
-		after  float64 // seconds
+		others []sighting // live members
+		left   bool       // b left gracefully
+		after  float64    // seconds
 		want   string
 	}{
-		{"lost", nil, false, 3600, "b/2 dead"},
-		{"lost too long ago", nil, false, 86500, ""},
+		{"dead", nil, false, 3600, "b/2 dead"},
+		{"dead for too long", nil, false, 86500, ""},
 		{"left a moment ago", nil, true, 59, "b/2 left"},
 		{"left", nil, true, 61, ""},
-		{"address taken", []sighting{see("x", 3, 1, "B")}, false, 1, "x/3 alive"},
-		{"name taken", []sighting{see("b", 3, 20, "C")}, false, 1, "b/3 alive"},
-		{"name held by an older", []sighting{see("b", 3, 1, "C")}, false, 1, "b/2 dead, b/3 alive"},
-		{"own name, younger than this node", []sighting{see("x", 3, 1, "C")}, false, 1, "b/2 dead, x/3 alive"},
+		{"address taken", []sighting{newSighting("x", 3, 1, "B")}, false, 1, "x/3 alive"},
+		{"name taken", []sighting{newSighting("b", 3, 20, "C")}, false, 1, "b/3 alive"},
+		{"name used by an older member", []sighting{newSighting("b", 3, 1, "C")}, false, 1, "b/2 dead, b/3 alive"},
+		{"an unrelated member", []sighting{newSighting("x", 3, 1, "C")}, false, 1, "b/2 dead, x/3 alive"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRoster(Member{Name: "a", Addr: "A", Incarnation: 1, Self: true}, 5)
-			r.seen(see("b", 2, 10, "B"), at(0))
+			r.seen(newSighting("b", 2, 10, "B"), atSecond(0))
 			if tt.left {
-				r.leave(2, at(0))
+				r.leave(2, atSecond(0))
 			}
-			r.lost(2, at(0))
+			r.lost(2, atSecond(0))
 			for _, s := range tt.others {
-				r.seen(s, at(0))
+				r.seen(s, atSecond(0))
 			}
-			r.sweep(at(tt.after), 24*time.Hour)
-			if got := others(r); got != tt.want {
+			r.sweep(atSecond(tt.after), 24*time.Hour)
+			if got := describePeers(r); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
 	}
-	t.Run("too many lost", func(t *testing.T) {
+	t.Run("too many dead members", func(t *testing.T) {
 		r := newRoster(Member{Name: "a", Addr: "A", Incarnation: 1, Self: true}, 5)
 		for i := range uint64(maxLost + 10) {
-			r.seen(see(fmt.Sprint(i), 2+i, 10, fmt.Sprint("addr", i)), at(0))
-			r.lost(2+i, at(float64(i)))
+			r.seen(newSighting(fmt.Sprint(i), 2+i, 10, fmt.Sprint("addr", i)), atSecond(0))
+			r.lost(2+i, atSecond(float64(i)))
 		}
-		r.sweep(at(1000), 24*time.Hour)
+		r.sweep(atSecond(1000), 24*time.Hour)
 		if len(r.records) != maxLost || r.records[2] != nil || r.records[2+maxLost+9] == nil {
-			t.Errorf("%d stay, the first %v", len(r.records), r.records[2])
+			t.Errorf("got %d records, with %v for the oldest member, want only the newest %d", len(r.records), r.records[2], maxLost)
 		}
 	})
 }
 
-func TestClashes(t *testing.T) {
+// Members that share a name with each other or with this node are reported once, after they have been alive
+// for clashAfter.
+func TestDuplicateNamesAreReportedOnce(t *testing.T) {
 	r := newRoster(Member{Name: "a", Addr: "A", Incarnation: 1, Self: true}, 5)
-	names := func(s float64) (got []uint64) {
-		for _, m := range r.clashes(at(s)) {
+	clashesAt := func(s float64) (got []uint64) {
+		for _, m := range r.clashes(atSecond(s)) {
 			got = append(got, m.Incarnation)
 		}
 		return got
 	}
-	r.seen(see("b", 2, 10, "B"), at(0))
-	r.seen(see("b", 3, 20, "C"), at(0))
-	r.seen(see("a", 4, 20, "D"), at(3))
+	r.seen(newSighting("b", 2, 10, "B"), atSecond(0))
+	r.seen(newSighting("b", 3, 20, "C"), atSecond(0))
+	r.seen(newSighting("a", 4, 20, "D"), atSecond(3))
 	for _, tt := range []struct {
 		at   float64
 		want []uint64
 	}{{1, nil}, {6, []uint64{2, 3}}, {7, nil}, {9, []uint64{4}}, {100, nil}} {
-		if got := names(tt.at); !slices.Equal(got, tt.want) {
+		if got := clashesAt(tt.at); !slices.Equal(got, tt.want) {
 			t.Errorf("after %v s: got %v, want %v", tt.at, got, tt.want)
 		}
 	}

@@ -10,9 +10,9 @@ import (
 
 // Unauthenticated peers cannot flood the log from many addresses, and later problems
 // are still logged.
-func TestFaultsOfManyAddresses(t *testing.T) {
+func TestWarningsAboutManyAddressesAreBounded(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		log := &lines{}
+		log := &logBuffer{}
 		f := newPeerLog(log.logger())
 		for i := range 10 * maxWarnings {
 			f.log(fmt.Sprint("2001:db8::", i), msgUndecryptable)

@@ -16,11 +16,11 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// rig is a network in a bubble with nodes on it; all end with the test.
-type rig struct {
+// testNetwork is an in-memory network, and the nodes that a test has opened on it.
+type testNetwork struct {
 	*testing.T
 	net   *memnet.Network
-	keys  [][]byte // of the nodes that start opens
+	keys  [][]byte // the cluster keys of the nodes that start from now on
 	nodes []*node
 }
 
@@ -29,12 +29,12 @@ type node struct {
 	*Cluster
 	host *memnet.Host
 	ip   string
-	log  *lines
+	log  *logBuffer
 
-	mu     sync.Mutex
-	events []Event
-	frames []string // "incarnation:bytes"
-	stall  chan struct{}
+	mu          sync.Mutex
+	events      []Event
+	frames      []string      // "incarnation:bytes"
+	blockFrames chan struct{} // if not nil, the Frame callback blocks until it is closed
 }
 
 // skipIfShort skips a slow test under go test -short.
@@ -45,10 +45,10 @@ func skipIfShort(t *testing.T) {
 	}
 }
 
-// inBubble runs a test on a network of its own, and closes its nodes.
-func inBubble(t *testing.T, f func(r *rig)) {
+// withNetwork runs f in virtual time on a new network, and then stops all its nodes.
+func withNetwork(t *testing.T, f func(r *testNetwork)) {
 	testkit.Bubble(t, func(t *testing.T) {
-		r := &rig{T: t, net: memnet.New(testkit.Seed(t))}
+		r := &testNetwork{T: t, net: memnet.New(testkit.Seed(t))}
 		defer func() {
 			for _, n := range r.nodes {
 				n.stop()
@@ -58,14 +58,14 @@ func inBubble(t *testing.T, f func(r *rig)) {
 	})
 }
 
-// start opens a node at ip, port 7946, that knows the seeds' IPs.
-func (r *rig) start(name, ip string, incarnation uint64, seeds ...string) *node {
+// start opens a node at ip, port 7946. Its seeds are IP addresses without a port.
+func (r *testNetwork) start(name, ip string, incarnation uint64, seeds ...string) *node {
 	r.Helper()
-	n := &node{host: r.net.Host(ip), ip: ip, log: &lines{}}
+	n := &node{host: r.net.Host(ip), ip: ip, log: &logBuffer{}}
 	cfg := Config{
 		Name: name, Incarnation: incarnation, Label: "test",
 		Bind: ":7946", Transport: n.host, Logger: n.log.logger(), Keys: r.keys,
-		Frame: n.frame, Change: n.change,
+		Frame: n.recordFrame, Change: n.recordEvent,
 	}
 	for _, s := range seeds {
 		cfg.Join = append(cfg.Join, net.JoinHostPort(s, "7946"))
@@ -73,7 +73,8 @@ func (r *rig) start(name, ip string, incarnation uint64, seeds ...string) *node 
 	return r.open(n, cfg)
 }
 
-func (r *rig) open(n *node, cfg Config) *node {
+// open opens n's Cluster with cfg, and returns n. The node stops when the test ends.
+func (r *testNetwork) open(n *node, cfg Config) *node {
 	r.Helper()
 	c, err := Open(cfg)
 	if err != nil {
@@ -84,30 +85,31 @@ func (r *rig) open(n *node, cfg Config) *node {
 	return n
 }
 
-// key returns a cluster key, another for each number.
-func key(n byte) []byte { return bytes.Repeat([]byte{n}, KeySize) }
+// clusterKey returns a different cluster key for each n.
+func clusterKey(n byte) []byte { return bytes.Repeat([]byte{n}, KeySize) }
 
-// three starts nodes a, b, c with incarnations 1, 2, 3 and waits until each
+// startThreeNodes starts nodes a, b, c with incarnations 1, 2, 3 and waits until each
 // has links to both others.
-func (r *rig) three() (a, b, c *node) {
+func (r *testNetwork) startThreeNodes() (a, b, c *node) {
 	r.Helper()
 	a = r.start("a", "10.0.0.1", 1)
 	b = r.start("b", "10.0.0.2", 2, "10.0.0.1")
 	c = r.start("c", "10.0.0.3", 3, "10.0.0.1")
-	r.within(5*time.Second, "three nodes have met", func() bool {
-		return a.linked(2, 3) && b.linked(1, 3) && c.linked(1, 2)
+	r.waitFor(5*time.Second, "three nodes are linked", func() bool {
+		return a.linkedTo(2, 3) && b.linkedTo(1, 3) && c.linkedTo(1, 2)
 	})
 	return a, b, c
 }
 
-// within waits, in bubble time, until the condition holds.
-func (r *rig) within(limit time.Duration, what string, cond func() bool) {
+// waitFor waits in virtual time until cond holds. After limit, it prints each node's events and log, and
+// fails.
+func (r *testNetwork) waitFor(limit time.Duration, what string, cond func() bool) {
 	r.Helper()
 	if !testkit.Poll(limit, func() bool { return testkit.WhenIdle(cond) }) {
 		for _, n := range r.nodes {
-			r.Logf("%s: %v\n%s", n.cfg.Name, n.told(), n.log)
+			r.Logf("%s: %v\n%s", n.cfg.Name, n.eventLog(), n.log)
 		}
-		r.Fatalf("not within %v: %s", limit, what)
+		r.Fatalf("timed out after %v waiting until %s", limit, what)
 	}
 }
 
@@ -117,11 +119,12 @@ func (n *node) kill() {
 	n.stop()
 }
 
+// stop unblocks the node's Frame callback, and closes the node without waiting for its peers.
 func (n *node) stop() {
 	n.mu.Lock()
-	if n.stall != nil {
-		close(n.stall)
-		n.stall = nil
+	if n.blockFrames != nil {
+		close(n.blockFrames)
+		n.blockFrames = nil
 	}
 	n.mu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -129,15 +132,17 @@ func (n *node) stop() {
 	n.Close(ctx)
 }
 
-func (n *node) change(e Event) {
+// recordEvent is the node's Config.Change callback.
+func (n *node) recordEvent(e Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.events = append(n.events, e)
 }
 
-func (n *node) frame(from uint64, frame []byte) {
+// recordFrame is the node's Config.Frame callback.
+func (n *node) recordFrame(from uint64, frame []byte) {
 	n.mu.Lock()
-	stall := n.stall
+	stall := n.blockFrames
 	n.frames = append(n.frames, fmt.Sprintf("%d:%s", from, frame))
 	n.mu.Unlock()
 	if stall != nil {
@@ -145,8 +150,8 @@ func (n *node) frame(from uint64, frame []byte) {
 	}
 }
 
-// told lists the events as in "member up b/2".
-func (n *node) told() []string {
+// eventLog returns the recorded events. In "member up b/2", b is the member's name and 2 its incarnation.
+func (n *node) eventLog() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var out []string
@@ -156,21 +161,22 @@ func (n *node) told() []string {
 	return out
 }
 
-// hush forgets events and frames so far.
-func (n *node) hush() {
+// clearRecorded forgets the events and frames so far. linkedTo then sees only links that open later.
+func (n *node) clearRecorded() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.events, n.frames = nil, nil
 }
 
-func (n *node) got() []string {
+// receivedFrames returns the recorded frames. "1:x" is the frame x from incarnation 1.
+func (n *node) receivedFrames() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.frames)
 }
 
-// linked reports whether exactly the given members have an open link.
-func (n *node) linked(to ...uint64) bool {
+// linkedTo reports whether the recorded events show open links to exactly the given incarnations.
+func (n *node) linkedTo(to ...uint64) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	up := map[uint64]bool{}
@@ -190,7 +196,8 @@ func (n *node) linked(to ...uint64) bool {
 	return len(up) == len(to)
 }
 
-func (n *node) state(incarnation uint64) string {
+// memberState returns the state in which n lists a member, or "unknown" if it does not list it.
+func (n *node) memberState(incarnation uint64) string {
 	for _, m := range n.Members() {
 		if m.Incarnation == incarnation {
 			return m.State.String()
@@ -199,23 +206,24 @@ func (n *node) state(incarnation uint64) string {
 	return "unknown"
 }
 
-// lines is a log that can be read back.
-type lines struct {
+// logBuffer collects a node's log, so that a test can search it.
+type logBuffer struct {
 	mu sync.Mutex
 	b  strings.Builder
 }
 
-func (l *lines) logger() *slog.Logger {
+// logger returns a logger that writes to l, at level Info and above.
+func (l *logBuffer) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelInfo}))
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(b)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
@@ -223,13 +231,13 @@ func (l *lines) String() string {
 
 // warnings counts the warnings that contain all the words, except the one about having
 // no cluster key.
-func (l *lines) warnings(words ...string) int {
+func (l *logBuffer) warnings(words ...string) int {
 	words = append(words, "level=WARN")
 	return l.count(words...) - l.count(append(words, "no cluster key: ")...)
 }
 
 // count returns how many lines contain all the words.
-func (l *lines) count(words ...string) int {
+func (l *logBuffer) count(words ...string) int {
 	n := 0
 	for line := range strings.Lines(l.String()) {
 		if !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(line, w) }) {

@@ -14,9 +14,11 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// Plaintext streams that announce huge messages cannot exhaust a node's memory or keep a peer from joining.
 func TestOversizedStreamsCostBoundedMemory(t *testing.T) {
 	testkit.Long(t)
 	const label = "\xf4\x04test"
+	// pushPull returns the header of memberlist's state exchange. Both arguments are sizes in msgpack.
 	pushPull := func(nodes, state string) string {
 		return label + "\x06\x83\xa4Join\xc3\xa5Nodes" + nodes + "\xacUserStateLen" + state
 	}
@@ -34,7 +36,7 @@ func TestOversizedStreamsCostBoundedMemory(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(r *rig) {
+			withNetwork(t, func(r *testNetwork) {
 				a := r.start("a", "10.0.0.1", 1)
 				heap := func() int64 {
 					var m runtime.MemStats
@@ -53,10 +55,10 @@ func TestOversizedStreamsCostBoundedMemory(t *testing.T) {
 					time.Sleep(time.Millisecond)
 				}
 				if grown := heap() - before; grown > 128<<20 {
-					r.Errorf("the heap grew by %d MiB", grown>>20)
+					r.Errorf("the heap grew by %d MiB, want at most 128", grown>>20)
 				}
 				b := r.start("b", "10.0.0.2", 2, a.ip)
-				r.within(10*time.Second, "a node can still join", func() bool { return b.linked(1) && a.linked(2) })
+				r.waitFor(10*time.Second, "a node can still join", func() bool { return b.linkedTo(1) && a.linkedTo(2) })
 			})
 		})
 	}
@@ -67,19 +69,19 @@ func TestCompressedPacketsAreNotExpanded(t *testing.T) {
 	w := lzw.NewWriter(&zeros, lzw.LSB, 8)
 	w.Write(make([]byte, 32<<20))
 	w.Close()
-	sized := func(head string, b []byte) []byte {
+	withLength := func(head string, b []byte) []byte {
 		return append(binary.BigEndian.AppendUint16([]byte(head), uint16(len(b))), b...)
 	}
-	compressed := sized("\x09\x82\xa4Algo\x00\xa3Buf\xda", zeros.Bytes())
-	compound := sized("\x07\x01", compressed)
+	compressed := withLength("\x09\x82\xa4Algo\x00\xa3Buf\xda", zeros.Bytes())
+	compound := withLength("\x07\x01", compressed)
 	for name, packet := range map[string][]byte{
 		"alone":         compressed,
 		"in a compound": compound,
-		"nested":        sized("\x07\x01", compound),
+		"nested":        withLength("\x07\x01", compound),
 		"with checksum": append(binary.BigEndian.AppendUint32([]byte{12}, crc32.ChecksumIEEE(compound)), compound...),
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(r *rig) {
+			withNetwork(t, func(r *testNetwork) {
 				a := r.start("a", "10.0.0.1", 1)
 				pc, err := r.net.Host("10.0.0.9").ListenPacket(":1")
 				if err != nil {
@@ -94,7 +96,7 @@ func TestCompressedPacketsAreNotExpanded(t *testing.T) {
 				time.Sleep(time.Second)
 				runtime.ReadMemStats(&after)
 				if used := after.TotalAlloc - before.TotalAlloc; used > 8<<20 {
-					r.Errorf("a packet of %d bytes allocated %d MiB", len(packet), used>>20)
+					r.Errorf("a packet of %d bytes allocated %d MiB, want at most 8", len(packet), used>>20)
 				}
 			})
 		})

@@ -15,114 +15,114 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// tape is a Transport that records outgoing streams and can close one after a given
-// number of bytes.
-type tape struct {
+// recordingTransport records outgoing streams, and can close each after a given number of bytes.
+type recordingTransport struct {
 	Transport
-	sayNo, hearNo int // 0: never
+	writeLimit, readLimit int // the bytes after which a stream closes; 0 for no limit
 
 	mu    sync.Mutex
-	lines []*line
+	conns []*recordedConn
 }
 
-type line struct {
+// recordedConn is one stream of a recordingTransport.
+type recordedConn struct {
 	net.Conn
-	tape *tape
-	to   string
+	transport *recordingTransport
+	to        string
 
-	mu          sync.Mutex
-	said        bytes.Buffer
-	heardNumber int
+	mu        sync.Mutex
+	written   bytes.Buffer
+	bytesRead int
 }
 
-func (t *tape) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (t *recordingTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := t.Transport.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	l := &line{Conn: conn, tape: t, to: addr}
+	c := &recordedConn{Conn: conn, transport: t, to: addr}
 	t.mu.Lock()
-	t.lines = append(t.lines, l)
+	t.conns = append(t.conns, c)
 	t.mu.Unlock()
-	return l, nil
+	return c, nil
 }
 
-func (l *line) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if no := l.tape.sayNo; no > 0 && l.said.Len()+len(b) >= no {
-		l.Conn.Write(b[:no-l.said.Len()])
-		l.Conn.Close()
+func (c *recordedConn) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if limit := c.transport.writeLimit; limit > 0 && c.written.Len()+len(b) >= limit {
+		c.Conn.Write(b[:limit-c.written.Len()])
+		c.Conn.Close()
 		return 0, io.ErrClosedPipe
 	}
-	l.said.Write(b)
-	return l.Conn.Write(b)
+	c.written.Write(b)
+	return c.Conn.Write(b)
 }
 
-func (l *line) Read(b []byte) (int, error) {
-	if no := l.tape.hearNo; no > 0 {
-		if l.heardNumber == no {
-			l.Conn.Close()
+func (c *recordedConn) Read(b []byte) (int, error) {
+	if limit := c.transport.readLimit; limit > 0 {
+		if c.bytesRead == limit {
+			c.Conn.Close()
 			return 0, io.EOF
 		}
-		b = b[:min(len(b), no-l.heardNumber)]
+		b = b[:min(len(b), limit-c.bytesRead)]
 	}
-	n, err := l.Conn.Read(b)
-	l.heardNumber += n
+	n, err := c.Conn.Read(b)
+	c.bytesRead += n
 	return n, err
 }
 
 // Recorded link and membership streams cannot be read or replayed, whole or truncated.
 func TestReplay(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		r.keys = [][]byte{key(1)}
+	withNetwork(t, func(r *testNetwork) {
+		r.keys = [][]byte{clusterKey(1)}
 		a := r.start("a", "10.0.0.1", 1)
-		b := &node{host: r.net.Host("10.0.0.2"), ip: "10.0.0.2", log: &lines{}}
-		spy := &tape{Transport: b.host}
+		b := &node{host: r.net.Host("10.0.0.2"), ip: "10.0.0.2", log: &logBuffer{}}
+		recorder := &recordingTransport{Transport: b.host}
 		r.open(b, Config{
 			Name: "b", Incarnation: 2, Label: "test", Bind: ":7946", Join: []string{a.Addr()}, Keys: r.keys,
-			Transport: spy, Logger: b.log.logger(), Change: b.change, Frame: b.frame,
+			Transport: recorder, Logger: b.log.logger(), Change: b.recordEvent, Frame: b.recordFrame,
 		})
-		r.within(5*time.Second, "they meet", func() bool { return a.linked(2) && b.linked(1) })
+		r.waitFor(5*time.Second, "a and b are linked", func() bool { return a.linkedTo(2) && b.linkedTo(1) })
 		const secret = "a frame that nobody else should read"
 		b.Send(1, []byte(secret))
-		r.within(time.Second, "it is there", func() bool { return len(a.got()) == 1 })
+		r.waitFor(time.Second, "the frame arrives", func() bool { return len(a.receivedFrames()) == 1 })
 		b.Redial(1)
 		time.Sleep(10 * time.Second)
 		b.Close(r.Context())
-		r.within(time.Second, "b is gone", func() bool { return a.state(2) == "left" })
+		r.waitFor(time.Second, "b is gone", func() bool { return a.memberState(2) == "left" })
 		time.Sleep(2 * time.Minute)
-		a.hush()
+		a.clearRecorded()
 		kinds := map[byte]int{}
-		for _, l := range spy.lines {
-			said := l.said.String()
-			if said[0] == addressedByte {
-				kinds[said[addressSize]]++
+		for _, c := range recorder.conns {
+			written := c.written.String()
+			if written[0] == addressedByte {
+				kinds[written[addressSize]]++
 			} else {
-				kinds[said[0]]++
+				kinds[written[0]]++
 			}
-			if strings.Contains(said, secret) || strings.Contains(said, "test") {
-				r.Error("what is said can be read")
+			if strings.Contains(written, secret) || strings.Contains(written, "test") {
+				r.Errorf("got plaintext in the recorded stream %q, want the frame and label encrypted", written)
 			}
-			for _, s := range []string{said, said[:len(said)/2], said[1:]} {
-				say(r, a.Addr(), s)
+			for _, s := range []string{written, written[:len(written)/2], written[1:]} {
+				sendRaw(r, a.Addr(), s)
 			}
 		}
 		if kinds[tlsLinkByte] < 2 || kinds[tlsMembershipByte] < 2 || len(kinds) != 2 {
-			r.Errorf("got sessions of kinds %v", kinds)
+			r.Errorf("got streams by first byte %v, want at least 2 each for TLS links and TLS membership, and no others", kinds)
 		}
 		time.Sleep(time.Minute)
-		if peers, streams := a.held(); len(a.got()) != 0 || len(a.told()) != 0 || len(a.Members()) != 1 || peers+streams != 0 {
-			r.Errorf("got %v, %v, %d peers, %d streams", a.got(), a.told(), peers, streams)
+		if peers, streams := a.retained(); len(a.receivedFrames()) != 0 || len(a.eventLog()) != 0 || len(a.Members()) != 1 || peers+streams != 0 {
+			r.Errorf("after the replay, got frames %v, events %v, %d peers and %d streams, want none", a.receivedFrames(), a.eventLog(), peers, streams)
 		}
 	})
 }
 
-// handshake runs a handshake between a dialling side that ends after so many bytes
-// and one that accepts, as links do, and returns what both say.
-func handshake(t testing.TB, keys *ring, sayNo, hearNo int) (l *line, dialled, accepted error) {
+// runHandshake opens an encrypted link over a pipe. The dialer closes it after writing writeLimit bytes or
+// reading readLimit, where 0 means no limit. It returns the dialer's stream and each side's error.
+func runHandshake(t testing.TB, keys *ring, writeLimit, readLimit int) (c *recordedConn, dialErr, acceptErr error) {
 	near, far := net.Pipe()
-	w := &wire{links: linkEncrypter(keys), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, peerLog: newPeerLog((&lines{}).logger())}
+	w := &wire{links: linkEncrypter(keys), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, peerLog: newPeerLog((&logBuffer{}).logger())}
 	w.ctx, w.cancel = context.WithCancel(t.Context())
 	defer w.cancel()
 	in := make(chan error, 1)
@@ -138,12 +138,13 @@ func handshake(t testing.TB, keys *ring, sayNo, hearNo int) (l *line, dialled, a
 		w.route(&wireConn{Conn: far, wire: w, accepted: true})
 		in <- io.ErrUnexpectedEOF // it did not become a link
 	}()
-	l = &line{Conn: near, tape: &tape{sayNo: sayNo, hearNo: hearNo}}
-	_, dialled = greet(l, w.links, preamble{from: 2, to: 1, name: "b"}.encode())
+	c = &recordedConn{Conn: near, transport: &recordingTransport{writeLimit: writeLimit, readLimit: readLimit}}
+	_, dialErr = greet(c, w.links, preamble{from: 2, to: 1, name: "b"}.encode())
 	near.Close()
-	return l, dialled, <-in
+	return c, dialErr, <-in
 }
 
+// linkEncrypter returns an encrypter for links that uses the keys of r.
 func linkEncrypter(r *ring) *encrypter {
 	s := &encrypter{proto: linkProto, ring: new(atomic.Pointer[ring])}
 	s.ring.Store(r)
@@ -151,33 +152,32 @@ func linkEncrypter(r *ring) *encrypter {
 }
 
 // A handshake that is truncated at any byte does not open a link.
-func TestHandshakeCutAnywhere(t *testing.T) {
-	keys := mustRing(t, key(1))
-	l, dialled, accepted := handshake(t, keys, 0, 0)
-	if dialled != nil || accepted != nil {
-		t.Fatalf("uncut: got %v and %v", dialled, accepted)
+func TestTruncatedHandshakeOpensNoLink(t *testing.T) {
+	keys := mustRing(t, clusterKey(1))
+	c, dialErr, acceptErr := runHandshake(t, keys, 0, 0)
+	if dialErr != nil || acceptErr != nil {
+		t.Fatalf("complete handshake: got %v and %v, want no errors", dialErr, acceptErr)
 	}
-	said, heard := l.said.Len(), l.heardNumber
-	if said > maxHello || heard > maxHello {
-		t.Errorf("the handshake takes %d and %d bytes", said, heard)
+	written, read := c.written.Len(), c.bytesRead
+	if written > maxHello || read > maxHello {
+		t.Errorf("the handshake wrote %d bytes and read %d, want at most %d each", written, read, maxHello)
 	}
 	step := testkit.Size(13, 1, 1)
-	for n := said; n > 0; n -= step { // from the end, so that every step tries the last byte
-		if _, dialled, accepted := handshake(t, keys, n, 0); dialled == nil || n < said && accepted == nil {
-			t.Fatalf("said %d bytes of %d: got %v and %v", n, said, dialled, accepted)
+	for n := written; n > 0; n -= step { // from the end, so that every step tries the last byte
+		if _, dialErr, acceptErr := runHandshake(t, keys, n, 0); dialErr == nil || n < written && acceptErr == nil {
+			t.Fatalf("closed after writing %d of %d bytes: got %v and %v, want the handshake to fail", n, written, dialErr, acceptErr)
 		}
 	}
-	for n := heard - 1; n > 0; n -= step {
-		if _, dialled, _ := handshake(t, keys, 0, n); dialled == nil {
-			t.Fatalf("heard %d bytes of %d: it is a link", n, heard)
+	for n := read - 1; n > 0; n -= step {
+		if _, dialErr, _ := runHandshake(t, keys, 0, n); dialErr == nil {
+			t.Fatalf("closed after reading %d of %d bytes: the link opened, want an error", n, read)
 		}
 	}
 }
 
-// A stream of one kind, led to where another kind is read, is refused, and so is
-// one of no kind.
-func TestKindsDoNotMix(t *testing.T) {
-	keys := mustRing(t, key(1))
+// A link's handshake rejects a client that offers the membership protocol in ALPN, or no protocol.
+func TestLinkHandshakeRequiresLinkProtocol(t *testing.T) {
+	keys := mustRing(t, clusterKey(1))
 	for _, proto := range []string{linkProto, membershipProto, ""} {
 		near, far := net.Pipe()
 		in := make(chan error, 1)
@@ -192,16 +192,16 @@ func TestKindsDoNotMix(t *testing.T) {
 		}
 		err := tls.Client(near, cfg).Handshake()
 		near.Close()
-		if accepted := <-in; (accepted == nil) != (proto == linkProto) {
-			t.Errorf("%q: got %v, the other side %v", proto, accepted, err)
+		if acceptErr := <-in; (acceptErr == nil) != (proto == linkProto) {
+			t.Errorf("%q: got %v (client: %v), want only %q to succeed", proto, acceptErr, err, linkProto)
 		}
 	}
 }
 
 // Close sends no TLS close_notify, which could block.
-func TestCloseOfSealedDoesNotWait(t *testing.T) {
+func TestCloseOfEncryptedStreamDoesNotWait(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		keys := linkEncrypter(mustRing(t, key(1)))
+		keys := linkEncrypter(mustRing(t, clusterKey(1)))
 		near, far := net.Pipe()
 		go keys.handshake(far, false)
 		s, err := keys.handshake(near, true)
@@ -211,7 +211,7 @@ func TestCloseOfSealedDoesNotWait(t *testing.T) {
 		start := time.Now()
 		s.Close()
 		if d := time.Since(start); d != 0 {
-			t.Errorf("Close took %v", d)
+			t.Errorf("Close took %v, want 0s", d)
 		}
 		far.Close()
 	})

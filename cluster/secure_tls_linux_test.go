@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// BenchmarkEncryption sends what 10,000 entries take, a frame of 120,000 bytes, over the
-// loopback with and without TLS, in turn, every 5 ms. The metrics are CPU time of the thread
-// that sends and of the one that receives, kernel included, and the ratios.
+// BenchmarkEncryption sends a frame of 120,000 bytes, the size of 10,000 entries, over loopback every 5 ms,
+// alternately with and without TLS. It reports the CPU time of the sending and receiving threads, including
+// kernel time, and the ratios of encrypted to plaintext.
 func BenchmarkEncryption(b *testing.B) {
-	plaintext, encrypted := newCourse(b, nil), newCourse(b, linkEncrypter(mustRing(b, key(1))))
+	plaintext, encrypted := newTimedStream(b, nil), newTimedStream(b, linkEncrypter(mustRing(b, clusterKey(1))))
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	frame := make([]byte, 120_000)
 	pause := time.NewTicker(5 * time.Millisecond)
 	defer pause.Stop()
 	for b.Loop() {
-		plaintext.run(b, frame)
+		plaintext.send(b, frame)
 		<-pause.C
-		encrypted.run(b, frame)
+		encrypted.send(b, frame)
 		<-pause.C
 	}
 	micros := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(b.N) }
@@ -31,15 +31,16 @@ func BenchmarkEncryption(b *testing.B) {
 	b.ReportMetric(float64(encrypted.receiving)/float64(plaintext.receiving), "encrypted/plaintext-recv")
 }
 
-// course is a stream with a reader on a thread of its own.
-type course struct {
+// timedStream is a loopback stream that measures the CPU time of its sender and its receiver.
+type timedStream struct {
 	w                  *frameWriter
-	read               chan time.Duration // of the thread, after each frame
+	receiverTime       chan time.Duration // the receiving thread's CPU time, after each frame
 	sending, receiving time.Duration
-	before             time.Duration
+	lastReceiverTime   time.Duration // the latest value from receiverTime
 }
 
-func newCourse(b *testing.B, s *encrypter) *course {
+// newTimedStream opens a stream that s encrypts, or a plaintext one if s is nil.
+func newTimedStream(b *testing.B, s *encrypter) *timedStream {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
@@ -68,35 +69,38 @@ func newCourse(b *testing.B, s *encrypter) *course {
 		near.Close()
 		far.Close()
 	})
-	c := &course{w: newFrameWriter(near, writeTimeout), read: make(chan time.Duration)}
+	c := &timedStream{w: newFrameWriter(near, writeTimeout), receiverTime: make(chan time.Duration)}
 	go c.receive(far)
-	c.before = <-c.read
+	c.lastReceiverTime = <-c.receiverTime
 	return c
 }
 
-func (c *course) receive(conn net.Conn) {
+// receive reads frames on a thread of its own until conn closes.
+func (c *timedStream) receive(conn net.Conn) {
 	runtime.LockOSThread()
-	defer close(c.read)
+	defer close(c.receiverTime)
 	r := newFrameReader(conn)
 	for {
-		c.read <- threadTime()
+		c.receiverTime <- threadTime()
 		if _, err := r.next(); err != nil {
 			return
 		}
 	}
 }
 
-func (c *course) run(b *testing.B, data []byte) {
+// send sends one frame, waits for it to be read, and adds up the CPU time of each side.
+func (c *timedStream) send(b *testing.B, data []byte) {
 	start := threadTime()
 	if err := c.w.write([]frame{{data}}); err != nil {
 		b.Fatal(err)
 	}
 	c.sending += threadTime() - start
-	now := <-c.read
-	c.receiving += now - c.before
-	c.before = now
+	now := <-c.receiverTime
+	c.receiving += now - c.lastReceiverTime
+	c.lastReceiverTime = now
 }
 
+// threadTime returns the user and system CPU time of the calling thread.
 func threadTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_THREAD, &u); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// packetTap keeps what a node sends in packets.
+// packetTap is a Transport that copies outgoing packets to a channel, until that is full.
 type packetTap struct {
 	Transport
 	packets chan []byte
@@ -23,6 +23,7 @@ func (p packetTap) ListenPacket(addr string) (net.PacketConn, error) {
 	return tappedConn{pc, p.packets}, err
 }
 
+// tappedConn is the packet connection of a packetTap.
 type tappedConn struct {
 	net.PacketConn
 	packets chan []byte
@@ -36,78 +37,80 @@ func (c tappedConn) WriteTo(b []byte, to net.Addr) (int, error) {
 	return c.PacketConn.WriteTo(b, to)
 }
 
-// Changing the version byte of a recorded packet needs no key. memberlist would then
-// read the last byte as a padding length and panic.
-func TestPacketOfTheOlderForm(t *testing.T) {
+// A packet in memberlist's legacy encryption format is dropped. Changing the version byte of a recorded
+// packet needs no key, and memberlist would then read the last byte as a padding length and panic.
+func TestLegacyEncryptedPacketIsDropped(t *testing.T) {
 	for _, label := range []string{"", "test"} {
-		inBubble(t, func(r *rig) {
+		withNetwork(t, func(r *testNetwork) {
 			tap := packetTap{r.net.Host("10.0.0.1"), make(chan []byte, 100)}
-			a := &node{log: &lines{}}
-			r.open(a, Config{Name: "a", Incarnation: 1, Label: label, Bind: ":7946", Transport: tap, Keys: [][]byte{key(1)}, Logger: a.log.logger(), Change: a.change})
-			b := &node{log: &lines{}}
-			r.open(b, Config{Name: "b", Incarnation: 2, Label: label, Bind: ":7946", Transport: r.net.Host("10.0.0.2"), Keys: [][]byte{key(1)}, Join: []string{"10.0.0.1:7946"}, Logger: b.log.logger(), Change: b.change})
-			r.within(5*time.Second, "they meet", func() bool { return a.linked(2) && b.linked(1) })
+			a := &node{log: &logBuffer{}}
+			r.open(a, Config{Name: "a", Incarnation: 1, Label: label, Bind: ":7946", Transport: tap, Keys: [][]byte{clusterKey(1)}, Logger: a.log.logger(), Change: a.recordEvent})
+			b := &node{log: &logBuffer{}}
+			r.open(b, Config{Name: "b", Incarnation: 2, Label: label, Bind: ":7946", Transport: r.net.Host("10.0.0.2"), Keys: [][]byte{clusterKey(1)}, Join: []string{"10.0.0.1:7946"}, Logger: b.log.logger(), Change: b.recordEvent})
+			r.waitFor(5*time.Second, "a and b are linked", func() bool { return a.linkedTo(2) && b.linkedTo(1) })
 			time.Sleep(5 * time.Second)
-			stranger, err := r.net.Host("10.9.9.9").ListenPacket(":1")
+			nonMember, err := r.net.Host("10.9.9.9").ListenPacket(":1")
 			if err != nil {
 				r.Fatal(err)
 			}
-			defer stranger.Close()
-			at := addressSize
+			defer nonMember.Close()
+			versionAt := addressSize
 			if label != "" {
-				at += 2 + len(label)
+				versionAt += 2 + len(label)
 			}
 			for len(tap.packets) > 0 {
 				p := <-tap.packets
-				if p[at] != newForm {
-					r.Fatalf("a packet of form %d", p[at])
+				if p[versionAt] != newForm {
+					r.Fatalf("got encryption version %d, want %d", p[versionAt], newForm)
 				}
-				p[at] = oldForm
-				stranger.WriteTo(p, net.UDPAddrFromAddrPort(b.wire.advertise))
+				p[versionAt] = oldForm
+				nonMember.WriteTo(p, net.UDPAddrFromAddrPort(b.wire.advertise))
 			}
 			time.Sleep(time.Second)
-			if b.log.warnings("no cluster key can decrypt", "peer=10.9.9.9") != 1 || b.log.warnings() != 1 || !b.linked(1) {
-				r.Errorf("%q: got %v and the log\n%s", label, b.told(), b.log)
+			if b.log.warnings("no cluster key can decrypt", "peer=10.9.9.9") != 1 || b.log.warnings() != 1 || !b.linkedTo(1) {
+				r.Errorf("label %q: got the events %v, want an open link and only one warning, about decryption:\n%s", label, b.eventLog(), b.log)
 			}
 		})
 	}
 }
 
-// On a stream such a message comes from one who has a key, and is stopped as well.
-func TestStreamOfTheOlderForm(t *testing.T) {
+// A membership stream is rejected if its encryption format is legacy or unknown, or its payload is empty,
+// even though only a peer with the key can send one.
+func TestUnsupportedStreamEncryptionIsRejected(t *testing.T) {
 	long := strings.Repeat("x", 64)
 	for _, tt := range []struct {
-		name, said string
-		ok         bool
+		name, input string
+		ok          bool
 	}{
-		{"as ours", "\x0a\x00\x00\x00\x40\x01" + long, true},
+		{"current format", "\x0a\x00\x00\x00\x40\x01" + long, true},
 		{"with a label", "\xf4\x04test\x0a\x00\x00\x00\x40\x01" + long, true},
 		{"plaintext", "\x06" + long, true}, // memberlist refuses it
-		{"older", "\x0a\x00\x00\x00\x40\x00" + long, false},
-		{"older, with a label", "\xf4\x04test\x0a\x00\x00\x00\x40\x00" + long, false},
-		{"nothing sealed", "\x0a\x00\x00\x00\x1d\x01" + long, false},
-		{"a form to come", "\x0a\x00\x00\x00\x40\x02" + long, false},
+		{"legacy format", "\x0a\x00\x00\x00\x40\x00" + long, false},
+		{"legacy format, with a label", "\xf4\x04test\x0a\x00\x00\x00\x40\x00" + long, false},
+		{"empty payload", "\x0a\x00\x00\x00\x1d\x01" + long, false},
+		{"unknown format", "\x0a\x00\x00\x00\x40\x02" + long, false},
 	} {
-		v := &vetted{Conn: still{Reader: strings.NewReader(tt.said)}}
+		v := &vetted{Conn: readerConn{Reader: strings.NewReader(tt.input)}}
 		got, err := io.ReadAll(v)
-		if tt.ok != (err == nil) || tt.ok && string(got) != tt.said || !tt.ok && (len(got) > 0 || !errors.Is(err, errOldForm)) {
-			t.Errorf("%s: got %d bytes, %v", tt.name, len(got), err)
+		if tt.ok != (err == nil) || tt.ok && string(got) != tt.input || !tt.ok && (len(got) > 0 || !errors.Is(err, errOldForm)) {
+			t.Errorf("%s: got %d bytes, %v, want accepted = %v", tt.name, len(got), err, tt.ok)
 		}
-		for n := range min(len(tt.said), 12) {
-			v := &vetted{Conn: still{Reader: strings.NewReader(tt.said[:n])}}
-			if got, err := io.ReadAll(v); !strings.HasPrefix(tt.said[:n], string(got)) || err != nil && !errors.Is(err, errOldForm) && !errors.Is(err, io.ErrUnexpectedEOF) {
-				t.Errorf("%s, %d bytes: got %q, %v", tt.name, n, got, err)
+		for n := range min(len(tt.input), 12) {
+			v := &vetted{Conn: readerConn{Reader: strings.NewReader(tt.input[:n])}}
+			if got, err := io.ReadAll(v); !strings.HasPrefix(tt.input[:n], string(got)) || err != nil && !errors.Is(err, errOldForm) && !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Errorf("%s, truncated to %d bytes: got %q, %v, want a prefix of the input, and at most a format or EOF error", tt.name, n, got, err)
 			}
 		}
 	}
 }
 
-// The forms are those of memberlist: a packet of ours is of the newer, and its keys open it.
+// A vetted stream yields all of its input or none. isLegacyPacket detects every packet that memberlist would
+// read in the legacy format.
 func FuzzVetted(f *testing.F) {
 	f.Add([]byte("\xf4\x04test\x0a\x00\x00\x00\x40\x01xxxx"), 3)
 	f.Add([]byte("\x0a\x00\x00\x00\x40\x00"), 1)
-	f.Fuzz(func(t *testing.T, said []byte, size int) {
-		v := &vetted{Conn: still{Reader: bytes.NewReader(said)}}
+	f.Fuzz(func(t *testing.T, input []byte, size int) {
+		v := &vetted{Conn: readerConn{Reader: bytes.NewReader(input)}}
 		buf := make([]byte, 1+max(size, 0)%64)
 		var got []byte
 		for {
@@ -117,12 +120,12 @@ func FuzzVetted(f *testing.F) {
 				break
 			}
 		}
-		if len(got) > 0 && !bytes.Equal(got, said) {
-			t.Errorf("got %q of %q", got, said)
+		if len(got) > 0 && !bytes.Equal(got, input) {
+			t.Errorf("got %q, want nothing or %q", got, input)
 		}
-		rest, _, err := memberlist.RemoveLabelHeaderFromPacket(said)
-		if err == nil && len(rest) > 0 && rest[0] == oldForm && !isLegacyPacket(said) {
-			t.Errorf("%q gets through", said)
+		rest, _, err := memberlist.RemoveLabelHeaderFromPacket(input)
+		if err == nil && len(rest) > 0 && rest[0] == oldForm && !isLegacyPacket(input) {
+			t.Errorf("isLegacyPacket(%q) = false, want true", input)
 		}
 	})
 }

@@ -12,28 +12,30 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// told records the events and frames of a cluster on real sockets.
-type told struct {
-	mu     sync.Mutex
-	events []Event
-	frames []string
-	moved  chan struct{}
+// recorder records the events and frames of a cluster on real sockets.
+type recorder struct {
+	mu      sync.Mutex
+	events  []Event
+	frames  []string
+	changed chan struct{} // signaled after each update
 }
 
-func newTold() *told { return &told{moved: make(chan struct{}, 1)} }
+// newRecorder returns an empty recorder.
+func newRecorder() *recorder { return &recorder{changed: make(chan struct{}, 1)} }
 
-func (n *told) note(f func()) {
+// update runs f under the lock, and wakes waitFor.
+func (n *recorder) update(f func()) {
 	n.mu.Lock()
 	f()
 	n.mu.Unlock()
 	select {
-	case n.moved <- struct{}{}:
+	case n.changed <- struct{}{}:
 	default:
 	}
 }
 
-// until waits for cond to hold.
-func (n *told) until(t *testing.T, what string, cond func() bool) {
+// waitFor waits up to 30 s for cond, which it calls under the lock.
+func (n *recorder) waitFor(t *testing.T, what string, cond func() bool) {
 	t.Helper()
 	deadline := time.After(30 * time.Second)
 	for {
@@ -44,21 +46,21 @@ func (n *told) until(t *testing.T, what string, cond func() bool) {
 			return
 		}
 		select {
-		case <-n.moved:
+		case <-n.changed:
 		case <-deadline:
-			t.Fatalf("never: %s; got %v", what, n.events)
+			t.Fatalf("timed out waiting for %s; got the events %v", what, n.events)
 		}
 	}
 }
 
 // openSocket opens a node over real sockets.
-func openSocket(t *testing.T, cfg Config) (*Cluster, *told) {
+func openSocket(t *testing.T, cfg Config) (*Cluster, *recorder) {
 	t.Helper()
-	n := newTold()
-	cfg.ProbeInterval = time.Second // nobody shall be taken for dead on a busy machine
-	cfg.Keys = [][]byte{key(1)}
-	cfg.Change = func(e Event) { n.note(func() { n.events = append(n.events, e) }) }
-	cfg.Frame = func(from uint64, f []byte) { n.note(func() { n.frames = append(n.frames, string(f)) }) }
+	n := newRecorder()
+	cfg.ProbeInterval = time.Second // so that a busy machine causes no false failure report
+	cfg.Keys = [][]byte{clusterKey(1)}
+	cfg.Change = func(e Event) { n.update(func() { n.events = append(n.events, e) }) }
+	cfg.Frame = func(from uint64, f []byte) { n.update(func() { n.frames = append(n.frames, string(f)) }) }
 	c, err := Open(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -67,10 +69,10 @@ func openSocket(t *testing.T, cfg Config) (*Cluster, *told) {
 	return c, n
 }
 
-// talk checks that the nodes connect, exchange frames and see the last one leave.
-func talk(t *testing.T, nodes []*Cluster, heard []*told) {
+// checkExchangeAndLeave checks that the nodes connect, exchange frames and see the last one leave.
+func checkExchangeAndLeave(t *testing.T, nodes []*Cluster, recorders []*recorder) {
 	t.Helper()
-	count := func(n *told, kind EventKind) (found int) {
+	count := func(n *recorder, kind EventKind) (found int) {
 		for _, e := range n.events {
 			if e.Kind == kind {
 				found++
@@ -78,34 +80,34 @@ func talk(t *testing.T, nodes []*Cluster, heard []*told) {
 		}
 		return found
 	}
-	for _, n := range heard {
-		n.until(t, "links to all others", func() bool { return count(n, LinkUp) >= len(nodes)-1 })
+	for _, n := range recorders {
+		n.waitFor(t, "links to all others", func() bool { return count(n, LinkUp) >= len(nodes)-1 })
 	}
 	for i, from := range nodes {
 		for j, to := range nodes {
 			if i != j && !from.Send(to.Incarnation(), []byte(from.cfg.Name)) {
-				t.Errorf("%s cannot send to %s", from.cfg.Name, to.cfg.Name)
+				t.Errorf("Send from %s to %s = false, want true", from.cfg.Name, to.cfg.Name)
 			}
 		}
 	}
-	for i, n := range heard {
-		n.until(t, "a frame of each", func() bool { return len(n.frames) == len(nodes)-1 })
+	for i, n := range recorders {
+		n.waitFor(t, "a frame from each peer", func() bool { return len(n.frames) == len(nodes)-1 })
 		if slices.Contains(n.frames, nodes[i].cfg.Name) {
-			t.Errorf("%s heard itself", nodes[i].cfg.Name)
+			t.Errorf("%s received its own frame, want only its peers'", nodes[i].cfg.Name)
 		}
 	}
 	last := len(nodes) - 1
 	if err := nodes[last].Close(t.Context()); err != nil {
 		t.Errorf("Close: %v", err)
 	}
-	for _, n := range heard[:last] {
-		n.until(t, "the goodbye", func() bool {
+	for _, n := range recorders[:last] {
+		n.waitFor(t, "the graceful leave", func() bool {
 			return slices.ContainsFunc(n.events, func(e Event) bool { return e.Kind == MemberDown && e.Member.State == Left })
 		})
 	}
 }
 
-// Over IPv6, on real sockets.
+// Nodes join, exchange frames and leave over real IPv6 sockets.
 func TestIPv6Sockets(t *testing.T) {
 	testkit.Long(t)
 	skipIfShort(t)
@@ -115,40 +117,40 @@ func TestIPv6Sockets(t *testing.T) {
 	}
 	probe.Close()
 	var nodes []*Cluster
-	var heard []*told
+	var recorders []*recorder
 	var join []string
 	for i, name := range []string{"a", "b", "c"} {
 		c, n := openSocket(t, Config{Name: name, Incarnation: uint64(i + 1), Bind: "[::1]:0", Join: join})
 		if at := netip.MustParseAddrPort(c.Addr()); !at.Addr().Is6() || at.Port() == 0 {
-			t.Errorf("%s is told to be at %s", name, c.Addr())
+			t.Errorf("%s advertises %s, want an IPv6 address with a port", name, c.Addr())
 		}
-		nodes, heard, join = append(nodes, c), append(heard, n), []string{c.Addr()}
+		nodes, recorders, join = append(nodes, c), append(recorders, n), []string{c.Addr()}
 	}
-	talk(t, nodes, heard)
+	checkExchangeAndLeave(t, nodes, recorders)
 }
 
-// A node that listens everywhere is reached at the address it advertises; one behind a
-// proxy at the proxy's, with another port than its own.
+// Peers reach a node at the address that it advertises, whether it listens on all interfaces or is behind a
+// proxy with a different port.
 func TestAdvertise(t *testing.T) {
 	testkit.Long(t)
 	skipIfShort(t)
 	p := newForwarder(t)
-	a, ha := openSocket(t, Config{Name: "a", Incarnation: 1, Bind: "0.0.0.0:0", Advertise: "127.0.0.1"})
-	b, hb := openSocket(t, Config{Name: "b", Incarnation: 2, Bind: "127.0.0.1:0", Advertise: p.addr(), Join: []string{a.Addr()}})
-	p.to(b.wire.ln.Addr().String())
-	c, hc := openSocket(t, Config{Name: "c", Incarnation: 3, Bind: "127.0.0.1:0", Join: []string{b.Addr()}})
+	a, recA := openSocket(t, Config{Name: "a", Incarnation: 1, Bind: "0.0.0.0:0", Advertise: "127.0.0.1"})
+	b, recB := openSocket(t, Config{Name: "b", Incarnation: 2, Bind: "127.0.0.1:0", Advertise: p.addr(), Join: []string{a.Addr()}})
+	p.setTarget(b.wire.ln.Addr().String())
+	c, recC := openSocket(t, Config{Name: "c", Incarnation: 3, Bind: "127.0.0.1:0", Join: []string{b.Addr()}})
 	if at := netip.MustParseAddrPort(a.Addr()); at.Addr().String() != "127.0.0.1" || at.Port() == 0 || b.Addr() != p.addr() {
-		t.Errorf("they are told to be at %s and %s", a.Addr(), b.Addr())
+		t.Errorf("a and b advertise %s and %s, want 127.0.0.1 with a port, and %s", a.Addr(), b.Addr(), p.addr())
 	}
-	talk(t, []*Cluster{a, c, b}, []*told{ha, hc, hb})
+	checkExchangeAndLeave(t, []*Cluster{a, c, b}, []*recorder{recA, recC, recB})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.streams == 0 || p.packets == 0 {
-		t.Errorf("%d streams and %d packets went through the proxy", p.streams, p.packets)
+		t.Errorf("%d streams and %d packets went through the proxy, want some of each", p.streams, p.packets)
 	}
 }
 
-// forwarder passes streams and packets of its port on to another.
+// forwarder is a proxy that forwards streams and packets to a target address, and counts them.
 type forwarder struct {
 	ln net.Listener
 	pc net.PacketConn
@@ -160,6 +162,7 @@ type forwarder struct {
 	streams, packets int
 }
 
+// newForwarder starts a forwarder on a loopback port. It stops when the test ends.
 func newForwarder(t *testing.T) *forwarder {
 	t.Helper()
 	ln, pc, err := listen(sockets{}, "127.0.0.1:0")
@@ -167,8 +170,8 @@ func newForwarder(t *testing.T) *forwarder {
 		t.Fatal(err)
 	}
 	f := &forwarder{ln: ln, pc: pc}
-	f.wg.Go(f.accept)
-	f.wg.Go(f.relay)
+	f.wg.Go(f.forwardStreams)
+	f.wg.Go(f.forwardPackets)
 	t.Cleanup(func() {
 		ln.Close()
 		pc.Close()
@@ -184,13 +187,15 @@ func newForwarder(t *testing.T) *forwarder {
 
 func (f *forwarder) addr() string { return f.ln.Addr().String() }
 
-func (f *forwarder) to(target string) {
+// setTarget sets the address to forward to.
+func (f *forwarder) setTarget(target string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.target = target
 }
 
-func (f *forwarder) accept() {
+// forwardStreams connects each accepted stream to the target, until the listener closes.
+func (f *forwarder) forwardStreams() {
 	for {
 		near, err := f.ln.Accept()
 		if err != nil {
@@ -206,7 +211,7 @@ func (f *forwarder) accept() {
 		f.conns = append(f.conns, near, far)
 		f.streams++
 		f.mu.Unlock()
-		pass := func(to, from net.Conn) {
+		pipe := func(to, from net.Conn) {
 			buf := make([]byte, 32<<10)
 			for {
 				n, err := from.Read(buf)
@@ -217,13 +222,13 @@ func (f *forwarder) accept() {
 				}
 			}
 		}
-		f.wg.Go(func() { pass(near, far) })
-		f.wg.Go(func() { pass(far, near) })
+		f.wg.Go(func() { pipe(near, far) })
+		f.wg.Go(func() { pipe(far, near) })
 	}
 }
 
-// relay passes packets on; answers go straight to whom they are for.
-func (f *forwarder) relay() {
+// forwardPackets sends each packet on to the target. Responses bypass the proxy.
+func (f *forwarder) forwardPackets() {
 	buf := make([]byte, maxDatagram)
 	for {
 		n, _, err := f.pc.ReadFrom(buf)

@@ -20,9 +20,11 @@ func fakeMachine(interfaces string) machine {
 	return m
 }
 
+// By default a node advertises the source address of its route to a seed. Without such a route, it prefers a
+// private address, then a public one, then a container bridge's, and finally loopback.
 func TestDefaultAddress(t *testing.T) {
-	z := &zone{}
-	z.set("dual", "fd00::9", "192.0.2.9")
+	dns := &fakeResolver{}
+	dns.set("dual", "fd00::9", "192.0.2.9")
 	const all = "docker0=172.17.0.1 eth0=192.0.2.1 eth1=fd00::1 eth1=10.0.0.1"
 	for _, tt := range []struct{ interfaces, seeds, want string }{
 		{all, "192.0.2.9:1", "192.0.2.1"},
@@ -33,17 +35,18 @@ func TestDefaultAddress(t *testing.T) {
 		{"docker0=172.17.0.1", "", "172.17.0.1"},
 		{"eth0=fe80::1", "", "127.0.0.1"},
 	} {
-		if got := fakeMachine(tt.interfaces).defaultAddress(z, strings.Fields(tt.seeds)); got.String() != tt.want {
-			t.Errorf("%+v: got %v", tt, got)
+		if got := fakeMachine(tt.interfaces).defaultAddress(dns, strings.Fields(tt.seeds)); got.String() != tt.want {
+			t.Errorf("interfaces %q, seeds %q: got %v, want %s", tt.interfaces, tt.seeds, got, tt.want)
 		}
 	}
 }
 
+// Without a route to a seed, the address of the host's name decides between equally good interfaces.
 func TestDefaultAddressPrefersHostName(t *testing.T) {
 	const swarm = "lo=127.0.0.1 eth0=10.0.0.5 eth1=172.18.0.5 eth2=10.0.1.5 docker0=172.17.0.1"
 	for _, tt := range []struct {
-		interfaces, seeds, named, want string
-		lookups                        int
+		interfaces, seeds, hostNameIP, want string
+		lookups                             int
 	}{
 		{swarm, "", "10.0.1.5", "10.0.1.5", 1},
 		{swarm, "", "::ffff:10.0.1.5", "10.0.1.5", 1},
@@ -54,15 +57,16 @@ func TestDefaultAddressPrefersHostName(t *testing.T) {
 		{"eth0=10.0.0.5 eth0=fd00::1", "", "fd00::1", "10.0.0.5", 0},
 		{"lo=127.0.0.1 eth0=fe80::1", "", "fe80::1", "127.0.0.1", 0},
 	} {
-		m, z := fakeMachine(tt.interfaces), &zone{}
+		m, dns := fakeMachine(tt.interfaces), &fakeResolver{}
 		m.name = "task"
-		z.set(m.name, tt.named)
-		if got := m.defaultAddress(z, strings.Fields(tt.seeds)); got.String() != tt.want || z.asked != tt.lookups {
-			t.Errorf("%+v: got %v after %d lookups", tt, got, z.asked)
+		dns.set(m.name, tt.hostNameIP)
+		if got := m.defaultAddress(dns, strings.Fields(tt.seeds)); got.String() != tt.want || dns.lookups != tt.lookups {
+			t.Errorf("%+v: got %v after %d lookups, want %s after %d", tt, got, dns.lookups, tt.want, tt.lookups)
 		}
 	}
 }
 
+// A target is this node if it is the advertised address, or an address and port on which the node listens.
 func TestIsSelf(t *testing.T) {
 	for _, tt := range []struct {
 		bound, target string
@@ -78,7 +82,7 @@ func TestIsSelf(t *testing.T) {
 	} {
 		c := Cluster{self: Member{Addr: "192.0.2.1:5"}, bound: netip.MustParseAddrPort(tt.bound), machine: fakeMachine("eth0=10.0.0.1")}
 		if got := c.isSelf(tt.target); got != tt.want {
-			t.Errorf("%+v: got %v", tt, got)
+			t.Errorf("bound to %s: isSelf(%s) = %v, want %v", tt.bound, tt.target, got, tt.want)
 		}
 	}
 }

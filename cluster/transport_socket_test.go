@@ -8,30 +8,31 @@ import (
 	"time"
 )
 
-// Over real sockets, with and without encryption: three nodes connect, exchange frames,
-// change their key if they have one, one leaves.
+// Over real sockets, three nodes connect, exchange frames, rotate their key if they have one, and see one of
+// them leave.
 func TestSockets(t *testing.T) {
 	skipIfShort(t)
 	t.Run("plaintext", func(t *testing.T) { testSockets(t, nil) })
-	t.Run("sealed", func(t *testing.T) { testSockets(t, [][]byte{key(1)}) })
+	t.Run("encrypted", func(t *testing.T) { testSockets(t, [][]byte{clusterKey(1)}) })
 }
 
+// testSockets runs TestSockets with the given cluster keys, or in plaintext if there are none.
 func testSockets(t *testing.T, keys [][]byte) {
 	const size = 300 << 10
-	type told struct {
+	type nodeEvent struct {
 		node int
 		Event
 	}
-	events := make(chan told, 100)
+	events := make(chan nodeEvent, 100)
 	frames := make(chan []byte, 100)
 	var nodes []*Cluster
 	var join []string
 	for i, name := range []string{"a", "b", "c"} {
 		c, err := Open(Config{
 			Name: name, Incarnation: uint64(i + 1), Bind: "127.0.0.1:0", Join: join, Keys: keys,
-			ProbeInterval: time.Second, // nobody shall be taken for dead on a busy machine
+			ProbeInterval: time.Second, // so that a busy machine causes no false failure report
 			Frame:         func(from uint64, f []byte) { frames <- f },
-			Change:        func(e Event) { events <- told{i, e} },
+			Change:        func(e Event) { events <- nodeEvent{i, e} },
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -39,31 +40,31 @@ func testSockets(t *testing.T, keys [][]byte) {
 		defer c.Close(t.Context())
 		nodes, join = append(nodes, c), []string{c.Addr()}
 	}
-	await := func(want int, match func(told) bool) {
+	await := func(want int, match func(nodeEvent) bool) {
 		for want > 0 {
 			if match(<-events) {
 				want--
 			}
 		}
 	}
-	await(6, func(e told) bool { return e.Kind == LinkUp })
+	await(6, func(e nodeEvent) bool { return e.Kind == LinkUp })
 
 	frame := bytes.Repeat([]byte("stint"), size/5)
 	exchange := func() {
 		t.Helper()
 		for i := range 10 {
 			if !nodes[0].Send(uint64(2+i%2), frame) {
-				t.Fatal("a frame was not taken")
+				t.Fatal("Send = false, want true")
 			}
 		}
 		for range 10 {
 			if got := <-frames; !bytes.Equal(got, frame) {
-				t.Fatal("a frame is not what was sent")
+				t.Fatalf("got a different frame of %d bytes, want the %d that were sent", len(got), len(frame))
 			}
 		}
 	}
 	exchange()
-	steps := [][][]byte{{key(1), key(2)}, {key(2), key(1)}, {key(2)}}
+	steps := [][][]byte{{clusterKey(1), clusterKey(2)}, {clusterKey(2), clusterKey(1)}, {clusterKey(2)}}
 	if keys == nil {
 		steps = nil
 	}
@@ -78,7 +79,7 @@ func testSockets(t *testing.T, keys [][]byte) {
 	if err := nodes[2].Close(context.Background()); err != nil {
 		t.Errorf("Close: %v", err)
 	}
-	await(2, func(e told) bool { return e.Kind == MemberDown && e.Member.State == Left && e.Member.Name == "c" })
+	await(2, func(e nodeEvent) bool { return e.Kind == MemberDown && e.Member.State == Left && e.Member.Name == "c" })
 
 	var wg sync.WaitGroup
 	for _, c := range nodes {

@@ -49,8 +49,8 @@ func Example() {
 	// healed: as if nothing had happened, <nil>
 }
 
-// TestNodesFindEachOtherAgain shows nodes on a slow and lossy network inside a
-// bubble, where a ten-minute partition takes a moment.
+// Nodes on a slow and lossy network rejoin after a ten-minute partition, which takes a moment in virtual
+// time.
 func TestNodesFindEachOtherAgain(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		net := memnet.New(1)
@@ -69,18 +69,18 @@ func TestNodesFindEachOtherAgain(t *testing.T) {
 			defer c.Close(context.Background())
 			nodes = append(nodes, c)
 		}
-		want := func(state cluster.State) {
+		checkPeerState := func(state cluster.State) {
 			t.Helper()
 			time.Sleep(10 * time.Second)
 			if m := nodes[0].Members(); len(m) != 2 || m[1].State != state {
 				t.Errorf("got %v, want the second %v", m, state)
 			}
 		}
-		want(cluster.Alive)
+		checkPeerState(cluster.Alive)
 		net.Split("10.0.0.2")
 		time.Sleep(10 * time.Minute)
-		want(cluster.Dead)
+		checkPeerState(cluster.Dead)
 		net.Heal()
-		want(cluster.Alive)
+		checkPeerState(cluster.Alive)
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// ends opens port 1 for packets on two hosts.
-func ends(t *testing.T, n *Network) (a, b net.PacketConn) {
+// packetPair opens port 1 for packets on 10.0.0.1 and 10.0.0.2.
+func packetPair(t *testing.T, n *Network) (a, b net.PacketConn) {
 	t.Helper()
 	open := func(ip string) net.PacketConn {
 		c, err := n.Host(ip).ListenPacket(":1")
@@ -26,8 +26,8 @@ func ends(t *testing.T, n *Network) (a, b net.PacketConn) {
 	return open("10.0.0.1"), open("10.0.0.2")
 }
 
-// drain reads the numbers that arrive until nothing has for a second.
-func drain(c net.PacketConn) (got []int) {
+// receiveNumbers returns the numbers in the packets that arrive, until none has for a second.
+func receiveNumbers(c net.PacketConn) (got []int) {
 	b := make([]byte, 100)
 	for {
 		c.SetReadDeadline(time.Now().Add(time.Second))
@@ -40,18 +40,20 @@ func drain(c net.PacketConn) (got []int) {
 	}
 }
 
-func sendMany(c, to net.PacketConn, count int) {
+// sendNumbers sends count packets from c, which contain the numbers from 0 up.
+func sendNumbers(c, to net.PacketConn, count int) {
 	for i := range count {
 		c.WriteTo(fmt.Append(nil, i), to.LocalAddr())
 	}
 }
 
+// Each fault changes only what it should: how many packets arrive, their order, or whether they repeat.
 func TestPacketFaults(t *testing.T) {
 	const sent = 2000
 	for _, tt := range []struct {
 		name             string
 		faults           Faults
-		least, most      int // that arrive
+		least, most      int // bounds on the packets that arrive
 		sorted, distinct bool
 	}{
 		{"none", Faults{}, sent, sent, true, true},
@@ -65,10 +67,10 @@ func TestPacketFaults(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
 				n := New(7)
-				a, b := ends(t, n)
+				a, b := packetPair(t, n)
 				n.SetFaults(tt.faults)
-				sendMany(a, b, sent)
-				got := drain(b)
+				sendNumbers(a, b, sent)
+				got := receiveNumbers(b)
 				if len(got) < tt.least || len(got) > tt.most {
 					t.Errorf("got %d packets, want %d to %d", len(got), tt.least, tt.most)
 				}
@@ -84,33 +86,34 @@ func TestPacketFaults(t *testing.T) {
 	}
 }
 
-func TestPacketDelay(t *testing.T) {
+func TestPacketDelayAppliesInOneDirection(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
-		a, b := ends(t, n)
+		a, b := packetPair(t, n)
 		n.SetFaultsBetween("10.0.0.1", "10.0.0.2", Faults{Delay: 70 * time.Millisecond})
 		start := time.Now()
 		a.WriteTo([]byte("x"), b.LocalAddr())
 		_, from, err := b.ReadFrom(make([]byte, 9))
 		if d := time.Since(start); d != 70*time.Millisecond || err != nil || from.String() != "10.0.0.1:1" {
-			t.Errorf("got it after %v from %v, %v", d, from, err)
+			t.Errorf("got a packet after %v from %v, %v, want one after 70ms from 10.0.0.1:1", d, from, err)
 		}
 		start = time.Now()
 		b.WriteTo([]byte("x"), a.LocalAddr())
 		a.ReadFrom(make([]byte, 9))
 		if d := time.Since(start); d != 0 {
-			t.Errorf("the way back took %v", d)
+			t.Errorf("the reverse direction took %v, want 0s", d)
 		}
 	})
 }
 
-// The same seed gives the same fate, whatever others send in between.
-func TestSameSeedSameFate(t *testing.T) {
-	fate := func(seed uint64, noise bool) (got []int) {
+// The seed alone decides which packets between two hosts are lost, duplicated or reordered. Traffic with
+// other hosts has no effect on that.
+func TestSameSeedGivesSameFaults(t *testing.T) {
+	arrivals := func(seed uint64, noise bool) (got []int) {
 		testkit.Bubble(t, func(t *testing.T) {
 			n := New(seed)
 			n.SetFaults(Faults{Loss: 0.3, Duplicate: 0.3, Reorder: 0.3, Delay: time.Millisecond, Jitter: 20 * time.Millisecond})
-			a, b := ends(t, n)
+			a, b := packetPair(t, n)
 			c, _ := n.Host("10.0.0.3").ListenPacket(":1")
 			for i := range 300 {
 				a.WriteTo(fmt.Append(nil, i), b.LocalAddr())
@@ -120,65 +123,68 @@ func TestSameSeedSameFate(t *testing.T) {
 				}
 				time.Sleep(time.Millisecond)
 			}
-			got = drain(b)
+			got = receiveNumbers(b)
 		})
 		return got
 	}
-	want := fate(1, false)
-	if got := fate(1, true); !slices.Equal(got, want) {
-		t.Error("noise changed the fate")
+	want := arrivals(1, false)
+	if got := arrivals(1, true); !slices.Equal(got, want) {
+		t.Errorf("with other traffic: got %v, want %v", got, want)
 	}
-	if got := fate(2, false); slices.Equal(got, want) {
-		t.Error("another seed did not")
+	if got := arrivals(2, false); slices.Equal(got, want) {
+		t.Error("seeds 1 and 2 gave the same arrivals, want different ones")
 	}
 }
 
-func TestPacketCuts(t *testing.T) {
+// Cut drops packets in one direction and Split in both, until Heal.
+func TestPacketsDuringPartition(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
-		a, b := ends(t, n)
+		a, b := packetPair(t, n)
 		for _, tt := range []struct {
-			name        string
-			do          func()
-			there, back int
+			name     string
+			do       func()
+			toB, toA int
 		}{
-			{"whole", func() {}, 1, 1},
+			{"connected", func() {}, 1, 1},
 			{"one way", func() { n.Cut("10.0.0.1", "10.0.0.2") }, 0, 1},
 			{"healed", n.Heal, 1, 1},
 			{"split", func() { n.Split("10.0.0.2") }, 0, 0},
 			{"healed again", n.Heal, 1, 1},
 		} {
 			tt.do()
-			sendMany(a, b, 1)
-			sendMany(b, a, 1)
-			if there, back := len(drain(b)), len(drain(a)); there != tt.there || back != tt.back {
-				t.Errorf("%s: got %d there and %d back", tt.name, there, back)
+			sendNumbers(a, b, 1)
+			sendNumbers(b, a, 1)
+			if toB, toA := len(receiveNumbers(b)), len(receiveNumbers(a)); toB != tt.toB || toA != tt.toA {
+				t.Errorf("%s: b got %d packets and a %d, want %d and %d", tt.name, toB, toA, tt.toB, tt.toA)
 			}
 		}
 	})
 }
 
+// As with UDP, packets to a full buffer or an unknown host are dropped silently. An oversized packet, a
+// passed deadline, a port in use and a closed connection are errors.
 func TestPacketErrors(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
-		a, b := ends(t, n)
-		sendMany(a, b, maxUnread+10)
-		if got := len(drain(b)); got != maxUnread {
+		a, b := packetPair(t, n)
+		sendNumbers(a, b, maxUnread+10)
+		if got := len(receiveNumbers(b)); got != maxUnread {
 			t.Errorf("got %d packets, want %d", got, maxUnread)
 		}
 		nowhere := &net.UDPAddr{IP: net.IPv4(10, 0, 0, 9), Port: 1}
 		if _, err := a.WriteTo([]byte("x"), nowhere); err != nil {
-			t.Errorf("to an address that no host has: %v", err)
+			t.Errorf("write to an unknown host: got %v, want no error", err)
 		}
 		if _, err := a.WriteTo(make([]byte, maxPacket+1), b.LocalAddr()); err == nil {
-			t.Error("a packet too long was sent")
+			t.Error("writing an oversized packet succeeded, want an error")
 		}
 		a.SetDeadline(time.Now().Add(time.Second))
 		if _, _, err := a.ReadFrom(nil); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("read: got %v, want os.ErrDeadlineExceeded", err)
 		}
 		if _, err := n.Host("10.0.0.1").ListenPacket(":1"); err == nil {
-			t.Error("a port in use was given out")
+			t.Error("listening on a port in use succeeded, want an error")
 		}
 		a.SetDeadline(time.Time{})
 		go func() {
@@ -186,13 +192,13 @@ func TestPacketErrors(t *testing.T) {
 			a.Close()
 		}()
 		if _, _, err := a.ReadFrom(nil); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("got %v", err)
+			t.Errorf("read during Close: got %v, want net.ErrClosed", err)
 		}
 		if _, err := a.WriteTo(nil, b.LocalAddr()); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("got %v", err)
+			t.Errorf("write after Close: got %v, want net.ErrClosed", err)
 		}
 		if err := a.Close(); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("got %v", err)
+			t.Errorf("second Close: got %v, want net.ErrClosed", err)
 		}
 	})
 }

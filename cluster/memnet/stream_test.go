@@ -14,7 +14,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// connect gives both ends of a stream from 10.0.0.1 to 10.0.0.2.
+// connect returns both ends of a stream: near on 10.0.0.1, which dials, and far on 10.0.0.2.
 func connect(t *testing.T, n *Network) (near, far net.Conn) {
 	t.Helper()
 	l, err := n.Host("10.0.0.2").Listen(":0")
@@ -55,6 +55,7 @@ func TestStreamKeepsOrder(t *testing.T) {
 	})
 }
 
+// Dialing takes a round trip, and data takes the one-way delay.
 func TestStreamDelay(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
@@ -62,25 +63,26 @@ func TestStreamDelay(t *testing.T) {
 		start := time.Now()
 		near, far := connect(t, n)
 		if d := time.Since(start); d != 60*time.Millisecond {
-			t.Errorf("dialling took %v", d)
+			t.Errorf("dialing took %v, want 60ms", d)
 		}
 		start = time.Now()
 		near.Write([]byte("x"))
 		far.Read(make([]byte, 1))
 		if d := time.Since(start); d != 30*time.Millisecond {
-			t.Errorf("a byte took %v", d)
+			t.Errorf("a byte took %v, want 30ms", d)
 		}
 	})
 }
 
-func TestStreamAcrossACut(t *testing.T) {
+// A partition in either direction stalls a stream until it heals, and loses no data.
+func TestStreamDuringPartition(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		cut  func(n *Network)
+		name      string
+		partition func(n *Network)
 	}{
 		{"both ways", func(n *Network) { n.Split("10.0.0.1") }},
-		{"there", func(n *Network) { n.Cut("10.0.0.1", "10.0.0.2") }},
-		{"back", func(n *Network) { n.Cut("10.0.0.2", "10.0.0.1") }},
+		{"from the writer", func(n *Network) { n.Cut("10.0.0.1", "10.0.0.2") }},
+		{"to the writer", func(n *Network) { n.Cut("10.0.0.2", "10.0.0.1") }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
@@ -88,24 +90,24 @@ func TestStreamAcrossACut(t *testing.T) {
 				near, far := connect(t, n)
 				near.Write([]byte("before"))
 				time.Sleep(time.Second)
-				tt.cut(n)
+				tt.partition(n)
 				time.Sleep(time.Second)
 				near.Write([]byte(" and after"))
 				near.Close()
 				b := make([]byte, 100)
 				if n, err := far.Read(b); string(b[:n]) != "before" {
-					t.Errorf("got %q, %v", b[:n], err)
+					t.Errorf("got %q, %v, want %q", b[:n], err, "before")
 				}
 				far.SetReadDeadline(time.Now().Add(time.Hour))
 				if _, err := far.Read(b); !errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Errorf("got %v", err)
+					t.Errorf("read during the partition: got %v, want os.ErrDeadlineExceeded", err)
 				}
 				far.SetReadDeadline(time.Time{})
 				start := time.Now()
 				time.AfterFunc(time.Minute, n.Heal)
 				rest, err := io.ReadAll(far)
 				if string(rest) != " and after" || err != nil || time.Since(start) != time.Minute {
-					t.Errorf("got %q, %v after %v", rest, err, time.Since(start))
+					t.Errorf("got %q, %v after %v, want %q after 1m", rest, err, time.Since(start), " and after")
 				}
 			})
 		})
@@ -120,7 +122,7 @@ func TestWriteBlocksWithoutReader(t *testing.T) {
 		k, err := near.Write(make([]byte, 2*window))
 		var timeout net.Error
 		if k != window || !errors.As(err, &timeout) || !timeout.Timeout() {
-			t.Errorf("wrote %d, %v", k, err)
+			t.Errorf("wrote %d bytes, %v, want %d and a timeout", k, err, window)
 		}
 		near.SetWriteDeadline(time.Time{})
 		go io.CopyN(io.Discard, far, window+10)
@@ -130,12 +132,13 @@ func TestWriteBlocksWithoutReader(t *testing.T) {
 	})
 }
 
+// When a stream is closed or broken, or its host crashes, each side gets the error that TCP would give.
 func TestStreamEnds(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		end  func(n *Network, far net.Conn)
-		read error // of the near side
-		far  error // of the far side's read
+		name        string
+		end         func(n *Network, far net.Conn)
+		nearReadErr error
+		farReadErr  error
 	}{
 		{"close", func(n *Network, far net.Conn) { far.Close() }, io.EOF, net.ErrClosed},
 		{"break", func(n *Network, far net.Conn) { n.BreakStreams("10.0.0.2", "10.0.0.1") }, syscall.ECONNRESET, syscall.ECONNRESET},
@@ -146,22 +149,22 @@ func TestStreamEnds(t *testing.T) {
 				n := New(1)
 				near, far := connect(t, n)
 				time.AfterFunc(time.Second, func() { tt.end(n, far) })
-				if _, err := near.Read(make([]byte, 1)); !errors.Is(err, tt.read) {
-					t.Errorf("near read: got %v, want %v", err, tt.read)
+				if _, err := near.Read(make([]byte, 1)); !errors.Is(err, tt.nearReadErr) {
+					t.Errorf("near read: got %v, want %v", err, tt.nearReadErr)
 				}
 				if _, err := near.Write([]byte("x")); !errors.Is(err, syscall.ECONNRESET) {
-					t.Errorf("near write: got %v", err)
+					t.Errorf("near write: got %v, want ECONNRESET", err)
 				}
-				if _, err := far.Read(make([]byte, 1)); !errors.Is(err, tt.far) {
-					t.Errorf("far read: got %v, want %v", err, tt.far)
+				if _, err := far.Read(make([]byte, 1)); !errors.Is(err, tt.farReadErr) {
+					t.Errorf("far read: got %v, want %v", err, tt.farReadErr)
 				}
 				near.Close()
 				if err := near.Close(); !errors.Is(err, net.ErrClosed) {
-					t.Errorf("second close: %v", err)
+					t.Errorf("second Close: got %v, want net.ErrClosed", err)
 				}
 				for ip, h := range n.hosts {
 					if len(h.conns)+len(h.listeners)+len(h.packets) > 1 {
-						t.Errorf("%s keeps %d streams", ip, len(h.conns))
+						t.Errorf("%s keeps %d sockets, want at most 1", ip, len(h.conns)+len(h.listeners)+len(h.packets))
 					}
 				}
 			})
@@ -169,25 +172,28 @@ func TestStreamEnds(t *testing.T) {
 	}
 }
 
+// CloseWrite ends one direction of a stream, and leaves the other open.
 func TestHalfClose(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		near, far := connect(t, New(1))
 		near.Write([]byte("ask"))
 		near.(interface{ CloseWrite() error }).CloseWrite()
 		if _, err := near.Write([]byte("x")); !errors.Is(err, syscall.EPIPE) {
-			t.Errorf("got %v", err)
+			t.Errorf("write after CloseWrite: got %v, want EPIPE", err)
 		}
 		if got, err := io.ReadAll(far); string(got) != "ask" || err != nil {
-			t.Errorf("got %q, %v", got, err)
+			t.Errorf("got %q, %v, want %q", got, err, "ask")
 		}
 		far.Write([]byte("answer"))
 		far.Close()
 		if got, err := io.ReadAll(near); string(got) != "answer" || err != nil {
-			t.Errorf("got %q, %v", got, err)
+			t.Errorf("got %q, %v, want %q", got, err, "answer")
 		}
 	})
 }
 
+// A dial to a reachable host succeeds or is refused after one round trip. Otherwise it waits until the host
+// is reachable or the context ends.
 func TestDial(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -196,16 +202,16 @@ func TestDial(t *testing.T) {
 		want error
 		took time.Duration
 	}{
-		{"somebody", func(*Network) {}, "10.0.0.2:1", nil, 2 * time.Second},
-		{"nobody at the port", func(*Network) {}, "10.0.0.2:2", syscall.ECONNREFUSED, 2 * time.Second},
+		{"an open port", func(*Network) {}, "10.0.0.2:1", nil, 2 * time.Second},
+		{"a closed port", func(*Network) {}, "10.0.0.2:2", syscall.ECONNREFUSED, 2 * time.Second},
 		{"no such host", func(*Network) {}, "10.0.0.3:1", context.DeadlineExceeded, time.Minute},
 		{"a crashed host", func(n *Network) { n.Host("10.0.0.2").Crash() }, "10.0.0.2:1", syscall.ECONNREFUSED, 2 * time.Second},
-		{"across a cut", func(n *Network) { n.Cut("10.0.0.2", "10.0.0.1") }, "10.0.0.2:1", context.DeadlineExceeded, time.Minute},
-		{"across a cut that heals", func(n *Network) {
+		{"across a partition", func(n *Network) { n.Cut("10.0.0.2", "10.0.0.1") }, "10.0.0.2:1", context.DeadlineExceeded, time.Minute},
+		{"across a partition that heals", func(n *Network) {
 			n.Split("10.0.0.2")
 			time.AfterFunc(10*time.Second, n.Heal)
 		}, "10.0.0.2:1", nil, 12 * time.Second},
-		{"a cut on the way", func(n *Network) {
+		{"a partition during the dial", func(n *Network) {
 			time.AfterFunc(time.Second, func() { n.Split("10.0.0.2") })
 		}, "10.0.0.2:1", context.DeadlineExceeded, time.Minute},
 	} {
@@ -228,6 +234,8 @@ func TestDial(t *testing.T) {
 	}
 }
 
+// Listen needs a free port on the host's own or the unspecified address. Host panics unless it is given an IP
+// address.
 func TestListenErrors(t *testing.T) {
 	h := New(1).Host("10.0.0.1")
 	for _, tt := range []struct {
@@ -238,12 +246,12 @@ func TestListenErrors(t *testing.T) {
 		{"host:5", false}, {":x", false}, {"6", false}, {":0", true}, {":0", true},
 	} {
 		if _, err := h.Listen(tt.addr); (err == nil) != tt.ok {
-			t.Errorf("%s: got %v", tt.addr, err)
+			t.Errorf("Listen(%q) = %v, want success = %v", tt.addr, err, tt.ok)
 		}
 	}
 	defer func() {
 		if recover() == nil {
-			t.Error("a host without an IP address was made")
+			t.Error("Host accepted a name, want a panic")
 		}
 	}()
 	h.net.Host("name")
@@ -256,12 +264,12 @@ func TestBacklogIsBounded(t *testing.T) {
 		for i := range maxBacklog + 1 {
 			_, err := n.Host("10.0.0.1").Dial(t.Context(), "10.0.0.2:1")
 			if i < maxBacklog && err != nil || i == maxBacklog && !errors.Is(err, syscall.ECONNREFUSED) {
-				t.Errorf("stream %d: %v", i, err)
+				t.Errorf("stream %d: got %v, want %d to succeed and the next to be refused", i, err, maxBacklog)
 			}
 		}
 		l.Close()
 		if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("got %v", err)
+			t.Errorf("Accept after Close: got %v, want net.ErrClosed", err)
 		}
 	})
 }
