@@ -9,21 +9,21 @@ import (
 // All nodes have the same balance, give or take one, after three seconds at three times the limit. The
 // network drops, duplicates and reorders frames, and breaks streams. One node empties the bucket first, so
 // it is never full.
-func TestBalancesAreAlike(t *testing.T) {
+func TestBalancesAgree(t *testing.T) {
 	compared := 0
 	runs := 0
 	for seed := range seeds(t, testkit.Size(3, 10, 30)) {
 		runs++
 		o := Chaos(seed)
-		o.Ledger.MaxBytes, o.Ledger.PartitionMemory, o.PPM = 0, 0, 0 // nothing lost, clocks alike
+		o.Ledger.MaxBytes, o.Ledger.PartitionMemory, o.PPM = 0, 0, 0 // no lost log records and no clock drift
 		o.Limits = []Limit{{Name: "api", Events: 100, Per: Second, Burst: 1000, Keys: 2}}
 		net := o.Net
 		o.Net = Net{Delay: Millisecond} // a full bucket dates an update later by the delay
 		w := New(o)
 		w.Meet(Millisecond)
 		_ = w.Run(500 * Millisecond)
-		w.Take(0, Ask{0, 0, 1000})
-		w.Take(1, Ask{0, 1, 1000})
+		w.Take(0, Ask{Key: 0, N: 1000})
+		w.Take(1, Ask{Key: 1, N: 1000})
 		_ = w.Run(500 * Millisecond)
 		w.opts.Net, w.since = net, w.now
 		w.Drive(Load{PerSecond: 600, Most: 2}, 3*Second)
@@ -55,7 +55,7 @@ func TestBalancesAreAlike(t *testing.T) {
 func TestFaultsChangeNoTotal(t *testing.T) {
 	testkit.Long(t)
 	for seed := range seeds(t, 10) {
-		var left [2][]int64
+		var remaining [2][]int64
 		for i, faulty := range []bool{false, true} {
 			o := Chaos(seed)
 			o.Ledger.MaxBytes, o.Ledger.PartitionMemory = 0, 0
@@ -63,10 +63,10 @@ func TestFaultsChangeNoTotal(t *testing.T) {
 			w := New(o)
 			w.Meet(50 * Millisecond)
 			w.faultsEnded = true
-			_ = w.Run(Second) // until all have joined: who is taken for dead before loses something
+			_ = w.Run(Second) // until all have joined, because a node that is declared dead earlier loses updates
 			w.faultsEnded = !faulty
-			for ask := range int64(600) { // the same asks in both
-				w.At(w.now+ask*3*Millisecond, func() { w.Take(int(ask*ask%5), Ask{0, int(ask % 3), 1 + ask%4}) })
+			for take := range int64(600) { // the same takes in both runs
+				w.At(w.now+take*3*Millisecond, func() { w.Take(int(take*take%5), Ask{Key: int(take % 3), N: 1 + take%4}) })
 			}
 			for range 10 {
 				w.randomHarmlessFault(w.now + w.between(0, 2*Second))
@@ -76,11 +76,11 @@ func TestFaultsChangeNoTotal(t *testing.T) {
 				t.Errorf("faulty %v: %v", faulty, err)
 			}
 			for host := range w.nodes {
-				left[i] = append(left[i], w.Peek(host, 0, 0), w.Peek(host, 0, 1), w.Peek(host, 0, 2))
+				remaining[i] = append(remaining[i], w.Peek(host, 0, 0), w.Peek(host, 0, 1), w.Peek(host, 0, 2))
 			}
 		}
-		for i, want := range left[0] {
-			if got := left[1][i]; got != want {
+		for i, want := range remaining[0] {
+			if got := remaining[1][i]; got != want {
 				t.Errorf("seed %d: got %d left of key %d on node %d, want %d", seed, got, i%3, i/3, want)
 			}
 		}

@@ -7,18 +7,18 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// inTouch returns a cluster in which the overshoot bound holds: peers are reachable and the delay is
+// reachableCluster returns a cluster in which the overshoot bound holds: peers are reachable and the delay is
 // constant. All links are open and all limits announced.
-func inTouch(seed uint64, nodes int, delay int64, l Limit) *World {
+func reachableCluster(seed uint64, nodes int, delay int64, l Limit) *World {
 	w := New(Options{Seed: seed, Nodes: nodes, Limits: []Limit{l}, Net: Net{Delay: delay}, InTouch: true})
 	w.Meet(Millisecond)
 	_ = w.Run(2 * Second)
 	return w
 }
 
-// someCluster returns a random cluster, with traffic that may exceed its limit.
-func someCluster(seed uint64) (*World, Load) {
-	w := New(Options{Seed: seed, Nodes: 1}) // for its chance only
+// randomCluster returns a random cluster, with traffic that may exceed its limit.
+func randomCluster(seed uint64) (*World, Load) {
+	w := New(Options{Seed: seed, Nodes: 1}) // only for its random source
 	l := Limit{Name: "api", Events: 1 + w.rand.Int64N([]int64{10, 100, 2000}[w.rand.IntN(3)]), Per: Second, Keys: 1 + w.rand.IntN(2)}
 	if w.chance(0.2) {
 		l.Per = 30 * Second
@@ -39,13 +39,13 @@ func someCluster(seed uint64) (*World, Load) {
 	for range nodes {
 		load.Nodes = append(load.Nodes, w.rand.ExpFloat64())
 	}
-	return inTouch(seed, nodes, w.between(50*Microsecond, 50*Millisecond), l), load
+	return reachableCluster(seed, nodes, w.between(50*Microsecond, 50*Millisecond), l), load
 }
 
-// boundSeed checks the overshoot bound after every take, in a cluster whose size and delay depend on the
+// runBoundSeed checks the overshoot bound after every take, in a cluster whose size and delay depend on the
 // seed.
-func boundSeed(seed uint64) (*World, error) {
-	w, load := someCluster(seed)
+func runBoundSeed(seed uint64) (*World, error) {
+	w, load := randomCluster(seed)
 	w.Drive(load, 2*Second)
 	w.After(w.between(0, Second), func() { w.Burst(0, 0, int(w.opts.Limits[0].capacity())) })
 	if err := w.Run(2 * Second); err != nil {
@@ -54,15 +54,18 @@ func boundSeed(seed uint64) (*World, error) {
 	return w, nil
 }
 
+// checkBoundSeed calls runBoundSeed, and reports a failure with the command that replays it.
 func checkBoundSeed(t *testing.T, seed uint64) *World {
 	t.Helper()
-	w, err := boundSeed(seed)
+	w, err := runBoundSeed(seed)
 	if err != nil {
 		t.Errorf("%v\nto run only this seed: STINT_SEED=%d go test ./internal/testkit/sim -run 'TestBound$'", err, seed)
 	}
 	return w
 }
 
+// No take exceeds the overshoot bound in random clusters. Some seed must come close, or the bound would be
+// too loose to test anything.
 func TestBound(t *testing.T) {
 	var sum Stats
 	for seed := range seeds(t, testkit.Size(20, 60, 200)) {
@@ -71,7 +74,7 @@ func TestBound(t *testing.T) {
 	}
 	t.Logf("largest excess ÷ bound %.2f", sum.Nearest)
 	if ranAllSeeds(t) && sum.Nearest < 0.9 {
-		t.Errorf("got at most %.2f of the bound: it says nothing", sum.Nearest)
+		t.Errorf("the largest overshoot is %.2f of the bound, want at least 0.9", sum.Nearest)
 	}
 }
 
@@ -79,8 +82,8 @@ func TestBound(t *testing.T) {
 // same instant.
 func TestBoundIsReached(t *testing.T) {
 	for _, delay := range []int64{Millisecond, 20 * Millisecond} {
-		w := inTouch(1, 5, delay, Limit{Name: "api", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 1})
-		w.After(8*Millisecond, func() { w.Burst(0, 0, 8) }) // 92 left, θ 9
+		w := reachableCluster(1, 5, delay, Limit{Name: "api", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 1})
+		w.After(8*Millisecond, func() { w.Burst(0, 0, 8) }) // 92 remain, so a node flushes at 9 unsent events
 		w.After(40*Millisecond, func() { w.Burst(0, 0, 100) })
 		if err := w.Run(50 * Millisecond); err != nil {
 			t.Error(err)
@@ -93,14 +96,14 @@ func TestBoundIsReached(t *testing.T) {
 }
 
 // An urgent update waits for at most one batch interval, even if flushes and batches are out of phase.
-func TestUrgentNewsWaitsOneGap(t *testing.T) {
+func TestUrgentUpdateWaitsOneBatchInterval(t *testing.T) {
 	testkit.Long(t)
 	for name, load := range map[string]Load{
-		"even":         {PerSecond: 2000},
-		"90 % on one":  {PerSecond: 2000, Nodes: []float64{36, 1, 1, 1, 1}},
-		"now and then": {PerSecond: 5000, On: Second, Off: Second},
+		"even":        {PerSecond: 2000},
+		"90 % on one": {PerSecond: 2000, Nodes: []float64{36, 1, 1, 1, 1}},
+		"on and off":  {PerSecond: 5000, On: Second, Off: Second},
 	} {
-		w := inTouch(7, 5, Millisecond, perSecond(1000, 1000))
+		w := reachableCluster(7, 5, Millisecond, perSecond(1000, 1000))
 		w.Drive(load, 3*Second)
 		if err := w.Run(3 * Second); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -108,11 +111,12 @@ func TestUrgentNewsWaitsOneGap(t *testing.T) {
 	}
 }
 
-// That also holds if a round trip lasts more batch intervals than the send window has frames.
-func TestUrgentNewsGoesFar(t *testing.T) {
+// An urgent update waits for at most one batch interval, even if a round trip lasts more batch intervals than
+// the send window has frames.
+func TestUrgentUpdateOverSlowLink(t *testing.T) {
 	for _, nodes := range []int{2, 4} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
-			w := inTouch(2, nodes, 60*Millisecond, perSecond(1000, 1000))
+			w := reachableCluster(2, nodes, 60*Millisecond, perSecond(1000, 1000))
 			w.Drive(Load{PerSecond: 3000}, 3*Second)
 			if err := w.Run(3 * Second); err != nil {
 				t.Error(err)

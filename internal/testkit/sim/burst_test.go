@@ -37,10 +37,10 @@ func TestBurstTable(t *testing.T) {
 func burstRatio(t *testing.T, nodes int, span int64) (ratio float64) {
 	const burst, starts = 100, 20
 	for start := range int64(starts) {
-		w := inTouch(uint64(start), nodes, Millisecond, perSecond(burst, burst))
+		w := reachableCluster(uint64(start), nodes, Millisecond, perSecond(burst, burst))
 		for i := range nodes * burst {
 			at := start*5*Millisecond + w.rand.Int64N(span+1)
-			w.After(at, func() { w.Take(i%nodes, Ask{0, 0, 1}) })
+			w.After(at, func() { w.Take(i%nodes, Ask{Key: 0, N: 1}) })
 		}
 		if err := w.Run(Second / 4); err != nil {
 			t.Fatal(err)

@@ -13,17 +13,18 @@ func TestOneEventPerPeriod(t *testing.T) {
 	w.Meet(Millisecond)
 	_ = w.Run(Second)
 	for i := range int64(300) {
-		w.After(i*Second+Millisecond, func() { w.Take(int(i%2), Ask{0, 0, 1}) })
+		w.After(i*Second+Millisecond, func() { w.Take(int(i%2), Ask{Key: 0, N: 1}) })
 	}
 	if err := w.Run(300 * Second); err != nil {
 		t.Error(err)
 	}
 	if got := w.keys[0].total; got != 10 {
-		t.Errorf("got %d admitted in 300 s, want 10", got)
+		t.Errorf("got %d allowed in 300 s, want 10", got)
 	}
 }
 
-// Five nodes get ten takes per second for a minute, under a limit of three per second.
+// Five nodes allow about as much as one central bucket when they get ten takes per second for a minute, under
+// a limit of three per second.
 func TestSmallRateUnderOverload(t *testing.T) {
 	for seed := range seeds(t, testkit.Size(2, 5, 10)) {
 		w := New(Options{Seed: seed, Limits: []Limit{{Name: "a", Events: 3, Per: Second, Burst: 3, Keys: 1}}})
@@ -34,7 +35,7 @@ func TestSmallRateUnderOverload(t *testing.T) {
 			t.Error(err)
 		}
 		if got, want := w.keys[0].total, w.keys[0].granted; got < want-1 || got > want+4 {
-			t.Errorf("seed %d: got %d admitted in a minute, a central bucket %d", seed, got, want)
+			t.Errorf("seed %d: got %d allowed in a minute, want a central bucket's %d, at most 1 fewer or 4 more", seed, got, want)
 		}
 	}
 }
@@ -44,8 +45,8 @@ func TestOneNodeGetsTheWholeLimit(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 10, Limits: []Limit{{Name: "a", Events: 100, Per: 60 * Second, Burst: 100, Keys: 1}}})
 	w.Meet(Millisecond)
 	_ = w.Run(Second)
-	if !w.Take(7, Ask{0, 0, 60}) {
-		t.Error("60 of 100 were refused")
+	if !w.Take(7, Ask{Key: 0, N: 60}) {
+		t.Error("a take of 60 out of 100 was denied, want it allowed")
 	}
 	if err := w.Quiet(Second); err != nil {
 		t.Error(err)
@@ -56,24 +57,24 @@ func TestOneNodeGetsTheWholeLimit(t *testing.T) {
 // afterwards exceeds the limit. It adds at most one burst of debt, and never reads as a full bucket.
 func TestPartitionLeavesDebt(t *testing.T) {
 	l := perSecond(10, 10)
-	for _, hold := range []bool{false, true} {
+	for _, queueFrames := range []bool{false, true} {
 		w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l}})
 		w.Meet(Millisecond)
 		_ = w.Run(Second)
-		w.partition(0, 1, hold)
-		w.partition(1, 0, hold)
+		w.partition(0, 1, queueFrames)
+		w.partition(1, 0, queueFrames)
 		w.Drive(Load{PerSecond: 100}, 8*Second)
 		if err := w.Run(8 * Second); err != nil {
 			t.Error(err)
 		}
 		if got := w.keys[0].total; got < 175 || got > 182 {
-			t.Errorf("hold %v: got %d admitted on two sides, want about 2×90", hold, got)
+			t.Errorf("queueFrames %v: got %d allowed on two sides, want about 2×90", queueFrames, got)
 		}
 		if err := w.Quiet(4 * Second); err != nil {
 			t.Error(err)
 		}
 		if w.Stats.Forgiven == 0 {
-			t.Errorf("hold %v: nothing was forgiven", hold)
+			t.Errorf("queueFrames %v: got no discarded late usage, want some", queueFrames)
 		}
 	}
 }
@@ -99,7 +100,7 @@ func TestHealLocksNoKeyOut(t *testing.T) {
 		}
 	}
 	if want := 11 * int64(Second) / 10; worst > want || worst < want-200*Millisecond {
-		t.Errorf("got a wait of up to %d ms, want about (B+1)/R, %d ms", worst/Millisecond, want/Millisecond)
+		t.Errorf("got a wait of up to %d ms, want about (burst+1)/rate, %d ms", worst/Millisecond, want/Millisecond)
 	}
 	if w.err != nil {
 		t.Error(w.err)
@@ -114,8 +115,8 @@ func TestUndefinedLimitKeepsUsage(t *testing.T) {
 		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}})
 		w.Meet(Millisecond)
 		for range 30 {
-			w.After(Second, func() { w.Take(0, Ask{0, 0, 1}) })
-			w.After(2*Second, func() { w.Take(1, Ask{0, 0, 1}) })
+			w.After(Second, func() { w.Take(0, Ask{Key: 0, N: 1}) })
+			w.After(2*Second, func() { w.Take(1, Ask{Key: 0, N: 1}) })
 		}
 		_ = w.Run(3 * Second)
 		w.Define(2, 0)
@@ -124,8 +125,8 @@ func TestUndefinedLimitKeepsUsage(t *testing.T) {
 				t.Errorf("opaque %v: got %d left of key %d, want %d", opaque, got, k, want)
 			}
 		}
-		if !w.Take(2, Ask{0, 0, 40}) || w.Take(2, Ask{0, 0, 1}) {
-			t.Errorf("opaque %v: not just 40 were left", opaque)
+		if !w.Take(2, Ask{Key: 0, N: 40}) || w.Take(2, Ask{Key: 0, N: 1}) {
+			t.Errorf("opaque %v: want a take of 40 allowed and the next denied, got a different decision", opaque)
 		}
 		if err := w.Quiet(Second); err != nil {
 			t.Errorf("opaque %v: %v", opaque, err)

@@ -6,13 +6,15 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// Charges, a take and a hold at the same instant on different nodes add up on every node, even far above the
+// limit.
 func TestConcurrentChargesAgree(t *testing.T) {
-	for _, l := range kinds(100) {
-		w := three(l)
-		w.Charge(0, Ask{0, 0, 5000})
-		w.Charge(1, Ask{0, 0, 20})
-		w.Take(2, Ask{0, 0, 3})
-		w.Hold(2, Ask{0, 0, 4}, 60*Second)
+	for _, l := range limitPerAlgorithm(100) {
+		w := threeNodes(l)
+		w.Charge(0, Ask{Key: 0, N: 5000})
+		w.Charge(1, Ask{Key: 0, N: 20})
+		w.Take(2, Ask{Key: 0, N: 3})
+		w.Hold(2, Ask{Key: 0, N: 4}, 60*Second)
 		if err := w.Run(Second); err != nil {
 			t.Fatal(err)
 		}
@@ -24,6 +26,7 @@ func TestConcurrentChargesAgree(t *testing.T) {
 	}
 }
 
+// Every invariant holds when charges, some far above the limit, run under random faults.
 func TestChargesUnderFaults(t *testing.T) {
 	for seed := range seeds(t, testkit.Size(2, 10, 100)) {
 		o := Chaos(seed)
@@ -33,7 +36,7 @@ func TestChargesUnderFaults(t *testing.T) {
 		o.Limits[1] = Limit{Name: "lasting", Events: 200, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, Verbs: true}
 		w := New(o)
 		for i := range 30 {
-			w.After(int64(i)*80*Millisecond, func() { w.Charge(i%o.Nodes, Ask{i % 2, i / 2 % 2, w.between(1, int64(1+i*i))}) })
+			w.After(int64(i)*80*Millisecond, func() { w.Charge(i%o.Nodes, Ask{Limit: i % 2, Key: i / 2 % 2, N: w.between(1, int64(1+i*i))}) })
 		}
 		err := w.Torment(3 * Second)
 		if err == nil {

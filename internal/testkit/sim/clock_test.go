@@ -5,16 +5,18 @@ import (
 	"testing"
 )
 
+// clock.when inverts clock.read: it returns the first virtual time at which the clock shows a reading, for
+// any offset and drift.
 func TestClock(t *testing.T) {
 	for _, c := range []clock{{0, 0}, {5, 500_000}, {Second, -500_000}, {-90 * Second, 499_999}, {1 << 40, 1}} {
-		for _, v := range []int64{1, 2, 999, Second, Second + 1, 77*Second + 123, 1000 * Second} {
-			local := c.read(v)
-			if got := c.when(local); got > v || c.read(got) < local || got > 0 && c.read(got-1) >= local {
-				t.Errorf("%+v shows %d at %d, and first at %d, it says", c, local, v, got)
+		for _, virtual := range []int64{1, 2, 999, Second, Second + 1, 77*Second + 123, 1000 * Second} {
+			local := c.read(virtual)
+			if got := c.when(local); got > virtual || c.read(got) < local || got > 0 && c.read(got-1) >= local {
+				t.Errorf("%+v: when(%d) = %d, want the first time with that reading, at most %d", c, local, got, virtual)
 			}
 		}
 		if got := c.when(math.MaxInt64); got != never {
-			t.Errorf("%+v shows the end of time at %d", c, got)
+			t.Errorf("%+v: when(MaxInt64) = %d, want never (%d)", c, got, never)
 		}
 	}
 }

@@ -27,21 +27,21 @@ func TestUsageAfterPause(t *testing.T) {
 // has changed.
 func TestHoldKeepsItsAgeAcrossClockJump(t *testing.T) {
 	hourly := Limit{Name: "a", Events: 10, Per: 60 * minute, Keys: 1, Algorithm: FixedWindow, Verbs: true}
-	for _, by := range []int64{0, -120 * minute, 120 * minute} {
+	for _, jump := range []int64{0, -120 * minute, 120 * minute} {
 		for per, want := range map[int64]int64{Second: 0, 60 * minute: 6} { // refilled, not refilled
 			w := New(Options{Seed: 1, Nodes: 1, Limits: []Limit{hourly}})
 			_ = w.Run(Second)
-			h := w.Hold(0, Ask{0, 0, 6}, minute)
-			w.SetWall(0, by)
+			h := w.Hold(0, Ask{Key: 0, N: 6}, minute)
+			w.SetWall(0, jump)
 			_ = w.Run(Second)
 			bucket := hourly
 			bucket.Algorithm, bucket.Burst, bucket.Per = TokenBucket, 10, per
 			w.ChangeAll(0, bucket)
 			_ = w.Run(2 * Second)
-			w.Take(0, Ask{0, 0, w.Peek(0, 0, 0)})
+			w.Take(0, Ask{Key: 0, N: w.Peek(0, 0, 0)})
 			w.Settle(0, h, 0)
 			if got := w.Peek(0, 0, 0); got != want || w.err != nil {
-				t.Errorf("jump of %d min, 10 per %d s: refunded %d, want %d; error: %v", by/minute, per/Second, got, want, w.err)
+				t.Errorf("jump of %d min, 10 per %d s: refunded %d, want %d; error: %v", jump/minute, per/Second, got, want, w.err)
 			}
 		}
 	}

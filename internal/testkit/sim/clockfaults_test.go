@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	clockRounds = 3
-	clockBudget = 10
+	clockRounds = 3  // clock faults per seed
+	clockBudget = 10 // the events that each limit allows per period
 	minute      = 60 * Second
 )
 
@@ -34,9 +34,9 @@ func runClockSeed(seed uint64, trace io.Writer) error {
 	for round := range clockRounds {
 		host := w.rand.IntN(len(w.nodes))
 		w.exhaust(host, 0, 2*round)
-		fault := w.clockFault(host, 2*round)
+		fault := w.injectClockFault(host, 2*round)
 		w.exhaust(host, 0, 2*round+1) // before the clocks agree again
-		w.checkShort(fault, host, 2*round+1)
+		w.checkPerSecondLimit(fault, host, 2*round+1)
 		for range 8 {
 			for k := range 2*round + 2 {
 				for _, n := range w.nodes {
@@ -51,23 +51,24 @@ func runClockSeed(seed uint64, trace io.Writer) error {
 
 // exhaust uses up a fresh key and waits for replication.
 func (w *World) exhaust(host, limit, k int) {
-	if !w.Take(host, Ask{limit, k, clockBudget}) {
+	if !w.Take(host, Ask{Limit: limit, Key: k, N: clockBudget}) {
 		w.failf("n%d denies fresh key %d", host, k)
 	}
 	_ = w.Run(20 * Millisecond)
 }
 
-// checkExhausted tolerates one event, which a sliding window may release at any moment.
+// checkExhausted checks that key k is used up on n. It tolerates one remaining event, which a sliding window
+// may release at any moment.
 func (w *World) checkExhausted(fault string, n *Node, limit, k int) {
 	if left := w.Peek(n.host, limit, k); left > 1 {
 		w.failf("after %s, %v has %d left of exhausted key %d of %+v", fault, n, left, k, w.opts.Limits[limit])
 	}
 }
 
-// checkShort checks that peers count a node's usage of a per-second limit. Near a window's
-// boundary the usage may rightly expire. Cluster time can jump while the take replicates, so a node
-// must be in the middle of a window both with and without that jump.
-func (w *World) checkShort(fault string, host, k int) {
+// checkPerSecondLimit checks that peers count a node's usage of a per-second limit. Near a window's boundary
+// the usage may rightly expire. Cluster time can jump while the take replicates, so a node must be in the
+// middle of a window both with and without that jump.
+func (w *World) checkPerSecondLimit(fault string, host, k int) {
 	midWindow := func(at int64) bool { return at%Second > 400*Millisecond && at%Second < 700*Millisecond }
 	var offsets []int64
 	for _, n := range w.nodes {
@@ -81,18 +82,18 @@ func (w *World) checkShort(fault string, host, k int) {
 	}
 }
 
-// clockFault injects a random fault and describes it. k is a fresh key of the short limit.
-func (w *World) clockFault(host, k int) string {
+// injectClockFault injects a random fault and describes it. k is a fresh key of the short limit.
+func (w *World) injectClockFault(host, k int) string {
 	n, by := w.nodes[host], wallSteps[w.rand.IntN(len(wallSteps))]
 	if w.chance(0.5) {
 		by = -by
 	}
 	switch w.rand.IntN(6) {
-	case 0:
+	case 0: // a caller stalls after reading the clock
 		w.exhaust(host, 1, k)
 		n.resumeStalled(w.key(1, k), max(by, -by))
 		return "a stall"
-	case 1:
+	case 1: // the node is suspended
 		d := w.between(Second/2, 4*Second)
 		n.suspend(d)
 		if w.chance(0.3) { // a paused virtual machine: only a round trip reveals it
@@ -102,7 +103,7 @@ func (w *World) clockFault(host, k int) string {
 		_ = w.Run(d + w.between(0, 200*Millisecond))
 		w.awaitSessions()
 		return fmt.Sprintf("n%d was suspended for %d ms", host, d/Millisecond)
-	case 2:
+	case 2: // the node restarts with a wrong clock
 		if len(w.nodes) == 1 { // on its own, a node cannot tell a fast clock from downtime
 			by = min(by, -by) - max(w.trueTime()+w.skews[host]-n.clusterTime(), 0)
 		}
@@ -117,11 +118,11 @@ func (w *World) clockFault(host, k int) string {
 		_ = w.Run(10 * Millisecond)
 		w.awaitSessions()
 		return fmt.Sprintf("n%d restarted with its clock set by %d s", host, by/Second)
-	case 3:
+	case 3: // all wall clocks jump
 		for p := range w.nodes {
 			w.SetWall(p, by)
 		}
-	default:
+	default: // one wall clock jumps
 		w.SetWall(host, by)
 	}
 	_ = w.Run(w.between(0, 1500*Millisecond))
@@ -161,14 +162,14 @@ func (n *Node) suspend(d int64) {
 // Usage from before a node adopts the cluster's time still counts afterwards, on every node.
 func TestUsageBeforeJoiningWithWrongClock(t *testing.T) {
 	for _, by := range []int64{-480 * minute, -60 * minute, 60 * minute, 480 * minute} {
-		for _, l := range kinds(clockBudget) {
+		for _, l := range limitPerAlgorithm(clockBudget) {
 			l.Keys = 100
 			w := New(Options{Seed: 1, Nodes: 3, Ledger: gossip.Config{Settle: 20 * Millisecond},
 				Limits: []Limit{l}, Joins: true, Alone: true, Skews: []int64{0, 0, by}})
 			w.Meet(Millisecond)
 			keys := 0
 			for ; w.nodes[2].engine.Joining() && keys < l.Keys; keys++ {
-				w.Take(2, Ask{0, keys, clockBudget})
+				w.Take(2, Ask{Key: keys, N: clockBudget})
 				_ = w.Run(Millisecond)
 			}
 			_ = w.Run(5 * Second)

@@ -6,13 +6,14 @@ import (
 	"testing"
 )
 
+// When the oracle finds a wrong count, its error lists the latest operations on that key, and on no other.
 func TestWrongCountPrintsTheKeysOperations(t *testing.T) {
-	w := three(Limit{Name: "api", Events: 1000, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow})
+	w := threeNodes(Limit{Name: "api", Events: 1000, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow})
 	for range maxHistory {
-		w.Take(0, Ask{0, 1, 1})
+		w.Take(0, Ask{Key: 1, N: 1})
 	}
-	w.Take(1, Ask{0, 1, 7})
-	w.Take(1, Ask{0, 0, 9})
+	w.Take(1, Ask{Key: 1, N: 7})
+	w.Take(1, Ask{Key: 0, N: 9})
 	n, l := w.nodes[2], w.nodes[2].limits[0]
 	n.table.Hold(l, l.Hash("k1"), n.now(), 50) // unknown to the oracle
 	got := fmt.Sprint(w.Quiet(Second))

@@ -6,8 +6,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// Many holds under every fault, on a bucket that refills while they are open, with nodes that
-// retire settled holds as early as they can.
+// Every invariant holds with many holds under random faults. One limit is a bucket that refills while they
+// are open, and nodes retire settled holds as early as they can.
 func TestHoldsUnderFaults(t *testing.T) {
 	var sum Stats
 	check := func(seed uint64) {
@@ -39,6 +39,6 @@ func TestHoldsUnderFaults(t *testing.T) {
 		check(180 + i)
 	}
 	if sum.Reached[HoldsRetired] == 0 {
-		t.Error("no hold was retired")
+		t.Error("got no retired hold in any seed, want at least one")
 	}
 }

@@ -3,36 +3,36 @@ package sim
 import "testing"
 
 // A joining node gets the holds, bans and refunds that were made before or during its join.
-func TestVerbsAndJoins(t *testing.T) {
-	for _, l := range kinds(100) {
+func TestJoinTransfersHoldsBansAndRefunds(t *testing.T) {
+	for _, l := range limitPerAlgorithm(100) {
 		l.Keys, l.Verbs = 2, true
-		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, others}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1})
+		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1})
 		w.Meet(Millisecond)
-		w.untilReady(t)
-		first := w.Hold(0, Ask{0, 0, 40}, 3600*Second)
-		second := w.Hold(1, Ask{0, 0, 20}, 3600*Second)
-		w.Take(2, Ask{0, 0, 10})
+		w.runUntilReady(t)
+		first := w.Hold(0, Ask{Key: 0, N: 40}, 3600*Second)
+		second := w.Hold(1, Ask{Key: 0, N: 20}, 3600*Second)
+		w.Take(2, Ask{Key: 0, N: 10})
 		w.Ban(0, 0, 1, 3600*Second)
-		w.takeOthers(1)
+		w.takeFillerKeys(1)
 		_ = w.Run(300 * Millisecond)
 		w.Settle(2, first, 15)
 		w.crash(2)
 		w.restart(2)
-		half := false
+		sawTransfer := false
 		w.duringTransfer(2, func(*Node) {
-			half = true
+			sawTransfer = true
 			w.Settle(0, second, 5)
-			w.Hold(1, Ask{0, 0, 7}, 3600*Second)
-			w.Return(0, Ask{0, 0, 3})
+			w.Hold(1, Ask{Key: 0, N: 7}, 3600*Second)
+			w.Return(0, Ask{Key: 0, N: 3})
 		})
 		_ = w.Run(3 * Second)
-		if !half {
-			t.Fatal("it had all chunks at once")
+		if !sawTransfer {
+			t.Fatal("the state transfer finished in one step, want several")
 		}
-		everywhere(t, w, "joined", 100-15-5-10-7+3)
+		checkAllRemaining(t, w, "joined", 100-15-5-10-7+3)
 		for host := range w.nodes {
 			if got := w.Peek(host, 0, 1); got != 0 {
-				t.Errorf("algorithm %d: got %d left of a banned key", l.Algorithm, got)
+				t.Errorf("algorithm %d: got %d left of a banned key, want 0", l.Algorithm, got)
 			}
 		}
 		if err := w.Quiet(10 * Second); err != nil {
@@ -43,75 +43,76 @@ func TestVerbsAndJoins(t *testing.T) {
 
 // A join keeps the usage of an undefined limit. Either the donor lacks the limit and has only its deltas,
 // or the joining node defines it during or after the transfer.
-func TestUnknownLimitsAndJoins(t *testing.T) {
-	for _, l := range kinds(100) {
-		l.Without = 1
-		w := unknowing(t, l)
+func TestJoinKeepsUsageOfUndefinedLimit(t *testing.T) {
+	for _, l := range limitPerAlgorithm(100) {
+		l.Without = 1 // node 1 does not define the limit
+		w := twoNodesWithUsage(t, l)
 		w.crash(0)
-		w.restart(0) // from a donor that does not know it
-		w.untilReady(t)
-		w.left(t, l, "of a donor without it", 0, 60)
+		w.restart(0) // its donor does not define the limit
+		w.runUntilReady(t)
+		w.checkRemaining(t, l, "from a donor without the limit", 0, 60)
 		_ = w.Run(2 * Second)
 		w.crash(1)
-		w.restart(1) // knows nothing of it, and its donor does
-		w.untilReady(t)
-		w.Take(0, Ask{0, 0, 5})
+		w.restart(1) // only its donor defines the limit
+		w.runUntilReady(t)
+		w.Take(0, Ask{Key: 0, N: 5})
 		_ = w.Run(300 * Millisecond)
 		w.Define(1, 0)
-		w.left(t, l, "defined later", 1, 55)
+		w.checkRemaining(t, l, "defined later", 1, 55)
 		w.crash(1)
 		w.restart(1)
-		half := false
-		w.duringTransfer(1, func(*Node) { half = true; w.Define(1, 0) })
-		w.untilReady(t)
+		sawTransfer := false
+		w.duringTransfer(1, func(*Node) { sawTransfer = true; w.Define(1, 0) })
+		w.runUntilReady(t)
 		_ = w.Run(300 * Millisecond)
-		if w.left(t, l, "defined half-way", 1, 55); !half {
-			t.Error("it had all chunks at once")
+		if w.checkRemaining(t, l, "defined during the transfer", 1, 55); !sawTransfer {
+			t.Error("the state transfer finished in one step, want several")
 		}
 	}
 }
 
 // Peers cannot parse a limit's text, as if it came from a later version. A joining node that defines
 // the limit still receives its counts, whether or not the donor defines it.
-func TestOpaqueLimitsAndJoins(t *testing.T) {
-	for _, l := range kinds(100) {
+func TestJoinKeepsUsageOfUnparsableLimit(t *testing.T) {
+	for _, l := range limitPerAlgorithm(100) {
 		l.Opaque = true
 		for l.Without = range 2 {
-			w := unknowing(t, l)
+			w := twoNodesWithUsage(t, l)
 			w.crash(0)
 			w.restart(0)
-			w.untilReady(t)
-			w.left(t, l, "opaque", 0, 60)
+			w.runUntilReady(t)
+			w.checkRemaining(t, l, "opaque", 0, 60)
 		}
 	}
 }
 
-// unknowing returns two nodes, of which the first has taken 40 events of l.
-func unknowing(t *testing.T, l Limit) *World {
-	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l, others}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1})
+// twoNodesWithUsage returns two nodes, of which the first has taken 40 events of l.
+func twoNodesWithUsage(t *testing.T, l Limit) *World {
+	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1})
 	w.Meet(Millisecond)
-	w.untilReady(t)
-	w.Take(0, Ask{0, 0, 30})
-	w.takeOthers(0)
+	w.runUntilReady(t)
+	w.Take(0, Ask{Key: 0, N: 30})
+	w.takeFillerKeys(0)
 	_ = w.Run(300 * Millisecond)
-	w.Take(0, Ask{0, 0, 10})
+	w.Take(0, Ask{Key: 0, N: 10})
 	_ = w.Run(300 * Millisecond)
 	return w
 }
 
-// left checks how much is left of the first key.
-func (w *World) left(t *testing.T, l Limit, what string, host int, want int64) {
+// checkRemaining checks the remaining events of the first key on one host.
+func (w *World) checkRemaining(t *testing.T, l Limit, what string, host int, want int64) {
 	t.Helper()
 	if got := w.Peek(host, 0, 0); got != want || w.err != nil {
 		t.Errorf("algorithm %d, %s: got %d left, want %d; %v", l.Algorithm, what, got, want, w.err)
 	}
 }
 
-// others is a second limit, whose keys a donor must also transfer.
-var others = Limit{Name: "others", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 8}
+// fillerLimit is a second limit, whose keys make a state transfer take several chunks.
+var fillerLimit = Limit{Name: "others", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 8}
 
-func (w *World) takeOthers(host int) {
-	for k := range others.Keys {
-		w.Take(host, Ask{1, k, 1})
+// takeFillerKeys takes one event of each key of fillerLimit.
+func (w *World) takeFillerKeys(host int) {
+	for k := range fillerLimit.Keys {
+		w.Take(host, Ask{Limit: 1, Key: k, N: 1})
 	}
 }

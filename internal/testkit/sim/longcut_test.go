@@ -10,7 +10,7 @@ import (
 // A partition lasts eight times PartitionMemory. Afterwards, all nodes have exactly the usage that still
 // counts in windows, logs and slow buckets. Old usage of fast buckets, which have since refilled twice, is
 // not sent.
-func TestLongCut(t *testing.T) {
+func TestLongPartition(t *testing.T) {
 	testkit.Long(t)
 	var sum Stats
 	runs := 0
@@ -18,7 +18,7 @@ func TestLongCut(t *testing.T) {
 		runs++
 		w := New(Options{
 			Seed: seed, Nodes: 5, Joins: seed%2 == 0, Alone: true,
-			Lossy: true, // what is stale may be missing; that nothing is lost is looked at below
+			Lossy: true, // stale usage may be missing; the test checks below that no log record is lost
 			Net:   Net{Delay: Millisecond, Jitter: 5 * Millisecond, Loss: 0.05, Double: 0.05, Reorder: 0.1},
 			Limits: []Limit{
 				{Name: "quota", Events: 1000, Per: 3600 * Second, Keys: 3, Algorithm: FixedWindow},
@@ -48,18 +48,19 @@ func TestLongCut(t *testing.T) {
 				}
 			}
 			if want := []int{3, 3, 2, 2, 2}[i]; kept != want {
-				t.Errorf("seed %d: %v keeps something for %d peers, want %d", seed, n, kept, want)
+				t.Errorf("seed %d: %v keeps a backlog for %d peers, want %d", seed, n, kept, want)
 			}
 		}
 		if err := w.Quiet(10 * Second); err != nil {
 			t.Error(err)
 		}
 		if w.Stats.Lost > 0 {
-			t.Errorf("seed %d: %d log records lost", seed, w.Stats.Lost)
+			t.Errorf("seed %d: %d log records lost, want 0", seed, w.Stats.Lost)
 		}
 		sum.Add(&w.Stats)
 	}
 	if sum.Reached[Untold] == 0 || sum.Reached[Windows] < 2*runs || sum.Reached[Logs] == 0 {
-		t.Errorf("found %d stale amounts dropped, %d windows and %d logs equal", sum.Reached[Untold], sum.Reached[Windows], sum.Reached[Logs])
+		t.Errorf("got %d stale deltas dropped, %d equal windows and %d equal logs, want at least 1, %d and 1",
+			sum.Reached[Untold], sum.Reached[Windows], sum.Reached[Logs], 2*runs)
 	}
 }

@@ -9,31 +9,36 @@ import (
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-// forgetting drops a joining node's own usage when it merges its donor's counts.
-type forgetting struct{ replica.Table }
+// This file has the mutants for joins and state files. A [Mutant] is a deliberate bug, which the simulator's
+// checks must detect. TestMutants runs them.
 
-func (t forgetting) Merge(l *table.Limit, now int64, o table.Other) {
+// usageDroppingTable drops a joining node's own usage when it merges its donor's counts.
+type usageDroppingTable struct{ replica.Table }
+
+func (t usageDroppingTable) Merge(l *table.Limit, now int64, o table.Other) {
 	o.More = nil
 	t.Table.Merge(l, now, o)
 }
 
+// ownUsageDropped gives every node a usageDroppingTable.
 func ownUsageDropped() Mutant {
-	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return forgetting{t} }}
+	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return usageDroppingTable{t} }}
 }
 
-// silent takes a snapshot without flushing the unsent usage in it.
-type silent struct{ replica.Table }
+// nonFlushingTable takes a snapshot without flushing the unsent usage in it.
+type nonFlushingTable struct{ replica.Table }
 
-func (t silent) Cut(now int64, first, last uint64, _ func(*table.Limit, uint64, table.Row), emit func(*table.Limit, *table.Saved)) {
+func (t nonFlushingTable) Cut(now int64, first, last uint64, _ func(*table.Limit, uint64, table.Row), emit func(*table.Limit, *table.Saved)) {
 	t.Table.Cut(now, first, last, func(*table.Limit, uint64, table.Row) {}, emit)
 }
 
+// unflushedChunk gives every node a nonFlushingTable.
 func unflushedChunk() Mutant {
-	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return silent{t} }}
+	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return nonFlushingTable{t} }}
 }
 
-// delivered alters frames of one kind as they arrive.
-func delivered(kind uint64, alter func(w *World, f frame, data []byte) []byte) Mutant {
+// alterFrames returns a mutant that alters frames of one kind as they arrive.
+func alterFrames(kind uint64, alter func(w *World, f frame, data []byte) []byte) Mutant {
 	return Mutant{Deliver: func(w *World, _, _ *Node, data []byte) []byte {
 		if f := readFrame(data); f.kind == kind {
 			return alter(w, f, bytes.Clone(data))
@@ -42,9 +47,9 @@ func delivered(kind uint64, alter func(w *World, f frame, data []byte) []byte) M
 	}}
 }
 
-// noneIsZero treats a peer without a sequence number as one that has applied nothing.
-func noneIsZero() Mutant {
-	return delivered(welcome, func(_ *World, f frame, data []byte) []byte {
+// missingNumberAsZero treats a peer without an applied sequence number as one that has applied nothing.
+func missingNumberAsZero() Mutant {
+	return alterFrames(welcome, func(_ *World, f frame, data []byte) []byte {
 		none, zero := []byte{0xc2, 0x91, 0x92, 0, 0}, []byte{0xc2, 0x91, 0x92, 1, 0}
 		return bytes.Replace(data, none, zero, 1)
 	})
@@ -52,9 +57,9 @@ func noneIsZero() Mutant {
 
 // allLogsAssumedKept makes a joining node report that all members retain their logs for it.
 func allLogsAssumedKept() Mutant {
-	return delivered(wantFrame, func(w *World, f frame, _ []byte) []byte {
-		f.count = 3 // the ask, the chunk, the parts that it has
-		f.rest = []byte{0xc2, 0x90 | byte(len(w.nodes))}
+	return alterFrames(wantFrame, func(w *World, f frame, _ []byte) []byte {
+		f.count = 3                                      // keeps the request ID, the chunk, and the parts that the node has
+		f.rest = []byte{0xc2, 0x90 | byte(len(w.nodes))} // msgpack: false, then an array of every node's ID
 		for _, n := range w.nodes {
 			f.rest = binary.BigEndian.AppendUint64(append(f.rest, 0xcf), n.id)
 		}
@@ -67,8 +72,10 @@ const firstRepairRequest = 1 << 32
 
 // staleChunkNumbers lowers the sequence numbers in a state transfer by one.
 func staleChunkNumbers() Mutant {
-	return delivered(chunkFrame, func(_ *World, f frame, data []byte) []byte {
+	return alterFrames(chunkFrame, func(_ *World, f frame, data []byte) []byte {
 		at := bytes.Index(data, f.rest)
+		// In msgpack, 0x90 to 0x9f begin a short array, and 0xcf a uint64. Each entry of the vector is an array of
+		// four (0x94) that starts with an origin's ID and its sequence number.
 		if at < 0 || f.fields[0] >= firstRepairRequest || len(f.rest) == 0 || f.rest[0] < 0x90 || f.rest[0] > 0x9f {
 			return data
 		}
@@ -111,9 +118,9 @@ func fileWithoutHolds() Mutant {
 	}}
 }
 
-// discoveredLate has a node join under load, 300 ms before one of the members discovers it.
-func discoveredLate(seed uint64, m Mutant) error {
-	w := joiners(seed, 3, perSecond(1000, 1000))
+// runLateDiscovery has a node join under load, 300 ms before one of the members discovers it.
+func runLateDiscovery(seed uint64, m Mutant) error {
+	w := joiningCluster(seed, 3, perSecond(1000, 1000))
 	w.Meet(Millisecond)
 	_ = w.Run(2 * Second)
 	w.crash(2)
@@ -131,9 +138,10 @@ func discoveredLate(seed uint64, m Mutant) error {
 	return w.Quiet(10 * Second)
 }
 
+// No usage is lost if one member discovers a joining node later than the other.
 func TestJoinDiscoveredLate(t *testing.T) {
 	for seed := range joinSeeds(t) {
-		if err := discoveredLate(seed, Mutant{}); err != nil {
+		if err := runLateDiscovery(seed, Mutant{}); err != nil {
 			t.Error(err)
 		}
 	}

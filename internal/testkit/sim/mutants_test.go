@@ -19,45 +19,46 @@ func TestMutants(t *testing.T) {
 		name string // the rule that the mutant breaks, in the terms of the glossary in docs/internals/design.md
 		make func() Mutant
 		run  func(uint64, Mutant) error
-		want string // what the oracle says
+		want string // the oracle's error must contain one of these phrases, separated by |
 	}{
-		{"batches apply in order", noCursor, tormented, "missing"},
-		{"a batch applies only once", noDeduplication, tormented, "doubled|which has flushed|missing"},
-		{"only the peer acknowledges a batch", noAcknowledgement, tormented, "lacks log records|lost"},
-		{"bucket: merging deltas respects their times", naiveSum, buckets, "a central bucket"},
-		{"bucket: a delta applies from its start time", noStarts, buckets, "overspends|a central bucket"},
-		{"debt: the overshoot bound", noDebt, saturated, "overspends"},
-		{"debt: the long-run rate", noDebt, saturatedForLong, "events since"},
-		{"each window has its own delta", oneWindow, tormented, "missing"},
-		{"a hold is not also sent as a delta", holdAlsoAsDelta, tormented, "flushed"},
-		{"a hold expires", noExpiry, tormented, "counts a hold|missing|by a settlement"},
-		{"join: the node's usage adds to the donor's", ownUsageDropped, tormented, "overspends|has counted|has left|left of key|taken|has applied"},
-		{"join: the donor flushes a chunk's deltas", unflushedChunk, tormented, "did not log it"},
-		{"join: a missing applied number is not zero", noneIsZero, forgetful, "doubled|events of key|a central bucket"},
-		{"join: peers keep their logs for the node", allLogsAssumedKept, discoveredLate, "lost"},
-		{"join: applied numbers match the chunk", staleChunkNumbers, tormented, "doubled|and has"},
-		{"state file: applied numbers match the usage", staleFileNumbers, tormented, "doubled|and has"},
-		{"state file: usage includes open holds", fileWithoutHolds, tormented, "counts a hold|charged|has left|has counted|left of key"},
-		{"the newest version of a ban wins", lastArrivalWins, tormented, "disagree|wrote|should ban|bans key"},
+		{"batches apply in order", noCursor, runAllFaults, "missing"},
+		{"a batch applies only once", noDeduplication, runAllFaults, "doubled|which has flushed|missing"},
+		{"only the peer acknowledges a batch", noAcknowledgement, runAllFaults, "lacks log records|lost"},
+		{"bucket: merging deltas respects their times", naiveSum, runBucketsOnly, "a central bucket"},
+		{"bucket: a delta applies from its start time", noStartTimes, runBucketsOnly, "overspends|a central bucket"},
+		{"debt: the overshoot bound", noDebt, runSaturated, "overspends"},
+		{"debt: the long-run rate", noDebt, runSaturatedRateOnly, "events since"},
+		{"each window has its own delta", oneWindow, runAllFaults, "missing"},
+		{"a hold is not also sent as a delta", holdAlsoAsDelta, runAllFaults, "flushed"},
+		{"a hold expires", noExpiry, runAllFaults, "counts a hold|missing|by a settlement"},
+		{"join: the node's usage adds to the donor's", ownUsageDropped, runAllFaults, "overspends|has counted|has left|left of key|taken|has applied"},
+		{"join: the donor flushes a chunk's deltas", unflushedChunk, runAllFaults, "did not log it"},
+		{"join: a missing applied number is not zero", missingNumberAsZero, runLossy, "doubled|events of key|a central bucket"},
+		{"join: peers keep their logs for the node", allLogsAssumedKept, runLateDiscovery, "lost"},
+		{"join: applied numbers match the chunk", staleChunkNumbers, runAllFaults, "doubled|and has"},
+		{"state file: applied numbers match the usage", staleFileNumbers, runAllFaults, "doubled|and has"},
+		{"state file: usage includes open holds", fileWithoutHolds, runAllFaults, "counts a hold|charged|has left|has counted|left of key"},
+		{"the newest version of a ban wins", lastArrivalWins, runAllFaults, "disagree|wrote|should ban|bans key"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
-			const most = 200
-			for seed := uint64(1); seed <= most; seed++ {
+			const maxSeeds = 200
+			for seed := uint64(1); seed <= maxSeeds; seed++ {
 				if err := m.run(seed, m.make()); err != nil {
 					verdict, _, _ := strings.Cut(err.Error(), "\n") // without the key's operations
-					t.Logf("seed %d of at most %d: %s", seed, most, verdict)
+					t.Logf("seed %d of at maxSeeds %d: %s", seed, maxSeeds, verdict)
 					if !containsAny(verdict, m.want) {
-						t.Errorf("the oracle said something else than %q", m.want)
+						t.Errorf("got the error %q, want one of %q in it", verdict, m.want)
 					}
 					return
 				}
 			}
-			t.Errorf("none of %d seeds fails without the rule", most)
+			t.Errorf("all %d seeds pass without the rule, want one to fail", maxSeeds)
 		})
 	}
 }
 
+// containsAny reports whether s contains one of the words, which are separated by |.
 func containsAny(s, words string) bool {
 	for word := range strings.SplitSeq(words, "|") {
 		if strings.Contains(s, word) {
@@ -67,16 +68,17 @@ func containsAny(s, words string) bool {
 	return false
 }
 
-func tormented(seed uint64, m Mutant) error {
+// runAllFaults runs m under the random traffic, network faults and node faults of TestSeeds.
+func runAllFaults(seed uint64, m Mutant) error {
 	_, err := runSeed(seed, nil, m)
 	return err
 }
 
-// forgetful is tormented with seeds that forget dead nodes early, so log records may be lost.
-func forgetful(seed uint64, m Mutant) error { return tormented(8*seed, m) }
+// runLossy is runAllFaults with seeds that forget dead nodes early, so log records may be lost.
+func runLossy(seed uint64, m Mutant) error { return runAllFaults(8*seed, m) }
 
-// buckets injects faults with only bucket limits, and no refunds.
-func buckets(seed uint64, m Mutant) error {
+// runBucketsOnly injects faults with only bucket limits, and no refunds.
+func runBucketsOnly(seed uint64, m Mutant) error {
 	o := Chaos(seed)
 	o.Mutant, o.Limits, o.PPM, o.Joins, o.Files = m, rules[:5], 0, false, false
 	w := New(o)
@@ -97,26 +99,29 @@ func buckets(seed uint64, m Mutant) error {
 	return w.Quiet(10 * Second)
 }
 
-// saturation is five nodes far apart under five times their limit.
-var saturation = row{limit: perSecond(1000, 100), load: Load{PerSecond: 5000}, lasts: 2 * Second}
+// saturation offers five nodes five times their limit.
+var saturation = rateCase{limit: perSecond(1000, 100), load: Load{PerSecond: 5000}, duration: 2 * Second}
 
-func saturated(seed uint64, m Mutant) error {
+// runSaturated runs m under the saturation workload, with a delay of 20 ms.
+func runSaturated(seed uint64, m Mutant) error {
 	_, err := saturation.run(seed, 20*Millisecond, m)
 	return err
 }
 
-func saturatedForLong(seed uint64, m Mutant) error {
+// runSaturatedRateOnly is like runSaturated, but ignores the overshoot bound so that the long-run rate can
+// fail.
+func runSaturatedRateOnly(seed uint64, m Mutant) error {
 	r := saturation
 	r.rateOnly = true
 	_, err := r.run(seed, 20*Millisecond, m)
 	return err
 }
 
-// forger rewrites the batches that should selects, so that they appear to belong to the receiver's current
-// session and to follow its applied sequence number.
-func forger(should func(number uint64, f frame) bool) Mutant {
+// forgeBatches rewrites the batches that match selects, so that they appear to belong to the receiver's
+// current session and to follow its applied sequence number.
+func forgeBatches(match func(applied uint64, f frame) bool) Mutant {
 	type pair struct{ origin, peer uint64 }
-	latest := make(map[pair]frame) // WELCOMEs
+	latest := make(map[pair]frame) // the latest WELCOME frame of each pair
 	return Mutant{
 		Send: func(_ *World, _, _ *Node, data []byte) {
 			if f := readFrame(data); f.kind == welcome {
@@ -125,13 +130,13 @@ func forger(should func(number uint64, f frame) bool) Mutant {
 		},
 		Deliver: func(_ *World, _, to *Node, data []byte) []byte {
 			f := readFrame(data)
-			number, known := to.engine.Ledger().Number(f.origin)
-			if f.kind != batch || !known || !should(number, f) {
+			applied, known := to.engine.Ledger().Number(f.origin)
+			if f.kind != batch || !known || !match(applied, f) {
 				return data
 			}
 			w := latest[pair{f.origin, f.peer}]
 			f.session, f.nonce = w.session, w.nonce
-			f.fields[0], f.fields[1] = number, max(f.to(), number+1)
+			f.fields[0], f.fields[1] = applied, max(f.to(), applied+1)
 			return forge(f, 5+f.count+1)
 		},
 	}
@@ -139,12 +144,12 @@ func forger(should func(number uint64, f frame) bool) Mutant {
 
 // noCursor applies a batch although earlier log records are missing.
 func noCursor() Mutant {
-	return forger(func(number uint64, f frame) bool { return f.from() > number })
+	return forgeBatches(func(applied uint64, f frame) bool { return f.from() > applied })
 }
 
 // noDeduplication applies a batch that has already been applied.
 func noDeduplication() Mutant {
-	return forger(func(number uint64, f frame) bool { return f.to() <= number })
+	return forgeBatches(func(applied uint64, f frame) bool { return f.to() <= applied })
 }
 
 // noAcknowledgement acknowledges every batch when it is sent, even if it is lost.
@@ -155,11 +160,11 @@ func noAcknowledgement() Mutant {
 			return
 		}
 		echo := forge(frame{kind: f.fields[4]}, 0)[1:10]
-		answer := frame{kind: ack, origin: f.origin, peer: f.peer, session: f.session, nonce: f.nonce, count: 2, rest: append(append([]byte{0xc2}, echo...), 0xc0)}
-		answer.fields[0] = f.to()
+		response := frame{kind: ack, origin: f.origin, peer: f.peer, session: f.session, nonce: f.nonce, count: 2, rest: append(append([]byte{0xc2}, echo...), 0xc0)}
+		response.fields[0] = f.to()
 		w.After(0, func() {
 			if !from.gone {
-				from.receive(to, forge(answer, 10))
+				from.receive(to, forge(response, 10))
 			}
 		})
 	}}
@@ -170,27 +175,28 @@ func naiveSum() Mutant {
 	return Mutant{Compose: func(a, b gossip.Entry) gossip.Entry { a.N += b.N; return a }}
 }
 
-// charging alters remote deltas before they are applied.
-type charging struct {
+// deltaAlteringTable alters remote deltas before they are applied.
+type deltaAlteringTable struct {
 	replica.Table
 	alter func(start, debt int64) (int64, int64)
 }
 
-func (c charging) Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64) {
+func (c deltaAlteringTable) Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64) {
 	r.Start, debt = c.alter(r.Start, debt)
 	c.Table.Charge(l, hash, now, r, debt)
 }
 
-func altered(alter func(start, debt int64) (int64, int64)) Mutant {
-	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return charging{t, alter} }}
+// alterDeltas returns a mutant that changes each remote delta's start time and its cap on debt.
+func alterDeltas(alter func(start, debt int64) (int64, int64)) Mutant {
+	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return deltaAlteringTable{t, alter} }}
 }
 
-// noStarts applies a delta without the time at which its usage began.
-func noStarts() Mutant {
-	return altered(func(_, debt int64) (int64, int64) { return math.MinInt64, debt })
+// noStartTimes applies a delta without the time at which its usage began.
+func noStartTimes() Mutant {
+	return alterDeltas(func(_, debt int64) (int64, int64) { return math.MinInt64, debt })
 }
 
 // noDebt discards usage that would put a key into debt.
 func noDebt() Mutant {
-	return altered(func(start, _ int64) (int64, int64) { return start, 0 })
+	return alterDeltas(func(start, _ int64) (int64, int64) { return start, 0 })
 }

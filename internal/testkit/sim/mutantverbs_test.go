@@ -12,10 +12,10 @@ import (
 // This file has the mutants for windows, holds and bans. A [Mutant] is a deliberate bug, which the simulator's checks
 // must detect.
 
-// summing merges a key's unsent usage in two windows into one delta.
-type summing struct{ replica.Table }
+// windowMergingTable merges a key's unsent usage in two windows into one delta.
+type windowMergingTable struct{ replica.Table }
 
-func (s summing) Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (int64, bool) {
+func (s windowMergingTable) Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (int64, bool) {
 	type delta struct {
 		l    *table.Limit
 		hash uint64
@@ -39,20 +39,20 @@ func (s summing) Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r
 
 // oneWindow reports the usage of two windows as that of one.
 func oneWindow() Mutant {
-	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return summing{t} }}
+	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return windowMergingTable{t} }}
 }
 
 // holdAlsoAsDelta replicates a hold's events twice: in its record, and as a delta. Mutant.Told makes the
 // simulator replace the events of each allowed hold with an ordinary take, which the table reports to the peers.
 func holdAlsoAsDelta() Mutant { return Mutant{Told: true} }
 
-// lasting ignores the refunds of expired holds.
-type lasting struct {
+// nonExpiringTable ignores the refunds of expired holds.
+type nonExpiringTable struct {
 	replica.Table
 	n *Node
 }
 
-func (t lasting) Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64) {
+func (t nonExpiringTable) Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64) {
 	if !t.n.stepping { // holds expire during the node's own step; other charges come from frames
 		t.Table.Charge(l, hash, now, r, debt)
 	}
@@ -60,7 +60,7 @@ func (t lasting) Charge(l *table.Limit, hash uint64, now int64, r table.Row, deb
 
 // noExpiry keeps the events of an expired hold consumed.
 func noExpiry() Mutant {
-	return Mutant{Table: func(n *Node, t replica.Table) replica.Table { return lasting{t, n} }}
+	return Mutant{Table: func(n *Node, t replica.Table) replica.Table { return nonExpiringTable{t, n} }}
 }
 
 // lastArrivalWins makes the last version of a ban to arrive win, by raising its version above all earlier ones.

@@ -10,6 +10,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// checkOwnerSeed runs one seed in owner mode, and reports a failure with the command that traces it.
 func checkOwnerSeed(t *testing.T, seed uint64, trace io.Writer) *ownerWorld {
 	t.Helper()
 	w := newOwnerWorld(Options{Seed: seed, Trace: trace})
@@ -36,12 +37,13 @@ func TestOwnerSeeds(t *testing.T) {
 	t.Log(seen)
 	for what, n := range seen {
 		if n == 0 && ranAllSeeds(t) {
-			t.Errorf("no seed had %s", what)
+			t.Errorf("no seed had %s, want at least one", what)
 		}
 	}
 }
 
-// Without any one handover rule, joins and leaves alone make a sound seed unsafe.
+// Every handover rule is needed. Without it, joins and leaves alone give a key two owners or a wrong count,
+// in a seed that otherwise passes.
 func TestOwnerMutants(t *testing.T) {
 	testkit.Sweep(t)
 	for name, rule := range map[string]ownership.Rule{
@@ -61,7 +63,7 @@ func TestOwnerMutants(t *testing.T) {
 					return
 				}
 			}
-			t.Error("no seed caught the mutant")
+			t.Error("no seed had two owners or a wrong count without the rule, want one")
 		})
 	}
 }
@@ -72,7 +74,7 @@ func TestOwnerSeedsAreDeterministic(t *testing.T) {
 		checkOwnerSeed(t, seed, &first)
 		checkOwnerSeed(t, seed, &second)
 		if first.String() != second.String() {
-			t.Errorf("seed %d has two different traces", seed)
+			t.Errorf("seed %d: got two different traces, want identical ones", seed)
 		}
 	}
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// row is one workload in the table that TestRates prints. It compares the cluster with one central bucket,
-// at delays of 1 ms and 20 ms.
-type row struct {
-	name  string
-	limit Limit
-	load  Load
-	lasts int64
-	burst int // on every node at once, instead of a load
+// rateCase is one workload in the table that TestRates prints. It compares the cluster with one central
+// bucket, at delays of 1 ms and 20 ms.
+type rateCase struct {
+	name     string
+	limit    Limit
+	load     Load
+	duration int64
+	burst    int // takes on every node at once, instead of a load
 
-	rateOnly bool
+	rateOnly bool // see Options.RateOnly
 
-	near, far, give float64 // admitted ÷ central, give or take
+	wantAt1ms, wantAt20ms, tolerance float64 // allowed events, relative to a central bucket
 }
 
 // perSecond is a limit with one key.
@@ -27,7 +27,8 @@ func perSecond(events, burst int64) Limit {
 	return Limit{Name: "api", Events: events, Per: Second, Burst: burst, Keys: 1}
 }
 
-var rows = []row{
+// In the names, b1000 is a burst of 1000, and 2× is traffic at twice the limit.
+var rateCases = []rateCase{
 	{"1000/s b1000, even, 2×", perSecond(1000, 1000), Load{PerSecond: 2000, Even: true}, 10 * Second, 0, false, 0.996, 0.996, 0.007},
 	{"the same, 5×", perSecond(1000, 1000), Load{PerSecond: 5000, Even: true}, 5 * Second, 0, false, 1, 1.004, 0.007},
 	{"90 % on one node, 2×", perSecond(1000, 1000), Load{PerSecond: 2000, Nodes: []float64{36, 1, 1, 1, 1}}, 5 * Second, 0, false, 1, 1, 0.007},
@@ -45,16 +46,16 @@ func TestRates(t *testing.T) {
 	testkit.Long(t)
 	var table strings.Builder
 	fmt.Fprintf(&table, "\n%-32s %28s %28s\n", "", "τ = 1 ms", "τ = 20 ms")
-	for _, r := range rows {
+	for _, r := range rateCases {
 		if testkit.Size(true, false, false) {
-			r.lasts = max(r.lasts/10, min(r.lasts, Second))
-			r.give = max(r.give, 0.1)
+			r.duration = max(r.duration/10, min(r.duration, Second))
+			r.tolerance = max(r.tolerance, 0.1)
 		}
 		fmt.Fprintf(&table, "%-32s", r.name)
 		for _, c := range []struct {
 			delay int64
 			want  float64
-		}{{Millisecond, r.near}, {20 * Millisecond, r.far}} {
+		}{{Millisecond, r.wantAt1ms}, {20 * Millisecond, r.wantAt20ms}} {
 			w, err := r.run(7, c.delay, Mutant{})
 			if err != nil {
 				t.Errorf("%s, τ %d ms: %v", r.name, c.delay/Millisecond, err)
@@ -62,8 +63,8 @@ func TestRates(t *testing.T) {
 			k := w.keys[0]
 			got := float64(k.total) / float64(k.granted)
 			fmt.Fprintf(&table, "   %6.3f excess %4.0f of %4d", got, w.Stats.Excess, w.Stats.Bound)
-			if got < c.want-r.give || got > c.want+r.give {
-				t.Errorf("%s, τ %d ms: got %.3f of a central bucket, want %.3f ± %.3f", r.name, c.delay/Millisecond, got, c.want, r.give)
+			if got < c.want-r.tolerance || got > c.want+r.tolerance {
+				t.Errorf("%s, τ %d ms: got %.3f of a central bucket, want %.3f ± %.3f", r.name, c.delay/Millisecond, got, c.want, r.tolerance)
 			}
 		}
 		table.WriteByte('\n')
@@ -71,7 +72,8 @@ func TestRates(t *testing.T) {
 	t.Log(table.String())
 }
 
-func (r row) run(seed uint64, delay int64, mutant Mutant) (*World, error) {
+// run runs the workload on five nodes with the given one-way delay, and checks the long-run rate.
+func (r rateCase) run(seed uint64, delay int64, mutant Mutant) (*World, error) {
 	w := New(Options{Seed: seed, Limits: []Limit{r.limit}, Net: Net{Delay: delay}, InTouch: true, RateOnly: r.rateOnly, Mutant: mutant})
 	w.Meet(Millisecond)
 	if err := w.Run(2 * Second); err != nil {
@@ -81,9 +83,9 @@ func (r row) run(seed uint64, delay int64, mutant Mutant) (*World, error) {
 	if r.burst > 0 {
 		w.Burst(0, 0, r.burst)
 	} else {
-		w.Drive(r.load, r.lasts)
+		w.Drive(r.load, r.duration)
 	}
-	if err := w.Run(r.lasts); err != nil {
+	if err := w.Run(r.duration); err != nil {
 		return w, err
 	}
 	return w, w.checkRate(w.keys[0], began)

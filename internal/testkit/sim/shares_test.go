@@ -8,8 +8,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// overload offers a limit five times its rate for 20 s. It returns the events that each node allows.
-func overload(o Options, even bool, prepare func(*World)) (*World, []int64, error) {
+// runOverload offers a limit five times its rate for 20 s. It returns the events that each node allows.
+func runOverload(o Options, even bool, prepare func(*World)) (*World, []int64, error) {
 	o.Net.Delay = 250 * Microsecond
 	w := New(o)
 	w.Meet(Millisecond)
@@ -26,6 +26,7 @@ func overload(o Options, even bool, prepare func(*World)) (*World, []int64, erro
 	return w, allowed, err
 }
 
+// checkShares checks that each node has allowed at least half of an equal share of a central bucket's events.
 func checkShares(t *testing.T, w *World, allowed []int64, err error) {
 	t.Helper()
 	if err != nil {
@@ -34,10 +35,12 @@ func checkShares(t *testing.T, w *World, allowed []int64, err error) {
 	worst := float64(slices.Min(allowed)) * float64(len(allowed)) / float64(w.keys[0].granted)
 	t.Logf("worst share %.2f; total %d, central %d", worst, w.keys[0].total, w.keys[0].granted)
 	if worst < 0.5 {
-		t.Errorf("a node has less than half of its share: %v", allowed)
+		t.Errorf("the nodes allowed %v, want each to have at least half of an equal share", allowed)
 	}
 }
 
+// Under sustained overload no node starves, and the total is within 1% of a central bucket's. ppm is the
+// clock drift.
 func TestShares(t *testing.T) {
 	testkit.Long(t)
 	for _, rate := range []int64{100, 1000} {
@@ -50,7 +53,7 @@ func TestShares(t *testing.T) {
 					}
 					t.Run(fmt.Sprintf("rate=%d,nodes=%d,even=%v,ppm=%d", rate, nodes, even, ppm), func(t *testing.T) {
 						o := Options{Nodes: nodes, Limits: []Limit{perSecond(rate, rate)}, PPM: ppm, InTouch: ppm == 0}
-						w, allowed, err := overload(o, even, func(*World) {})
+						w, allowed, err := runOverload(o, even, func(*World) {})
 						checkShares(t, w, allowed, err)
 						if k := w.keys[0]; 100*max(k.total-k.granted, k.granted-k.total) > k.granted {
 							t.Errorf("allowed %d, want %d within 1%%", k.total, k.granted)
@@ -62,9 +65,10 @@ func TestShares(t *testing.T) {
 	}
 }
 
-// A partition can leave replicas much further apart than network delay does.
+// No node starves even if its balance starts 50 events below its peers'. A partition can leave balances much
+// further apart than network delay does.
 func TestSharesOfDistantReplicas(t *testing.T) {
-	w, allowed, err := overload(Options{Nodes: 3, Limits: []Limit{perSecond(100, 100)}}, false, func(w *World) {
+	w, allowed, err := runOverload(Options{Nodes: 3, Limits: []Limit{perSecond(100, 100)}}, false, func(w *World) {
 		n, l := w.nodes[0], w.nodes[0].limits[0]
 		n.table.Hold(l, l.Hash(w.keys[0].name), n.now(), 50)
 	})

@@ -10,7 +10,7 @@ import (
 )
 
 // slotHold is the model of a hold on a concurrency limit. Its TTL either passes before the
-// cluster is quiet, or is longSlotTTL.
+// cluster is idle, or is longSlotTTL.
 type slotHold struct {
 	maker, id uint64
 	key       *key
@@ -28,10 +28,11 @@ const (
 type slotWorld struct {
 	*World
 	slots []*slotHold
-	seen  map[string]int
+	seen  map[string]int // how often each case of interest has occurred
 }
 
-func (w *slotWorld) operate(n *Node, now int64) {
+// randomSlotOperation makes a new hold on n, or renews or releases a recent one.
+func (w *slotWorld) randomSlotOperation(n *Node, now int64) {
 	if len(w.slots) == 0 || w.chance(0.3) {
 		w.hold(n, now)
 		return
@@ -49,6 +50,7 @@ func (w *slotWorld) operate(n *Node, now int64) {
 	}
 }
 
+// hold requests slots of a random key, and checks the decision against the open holds that n knows of.
 func (w *slotWorld) hold(n *Node, now int64) {
 	h := &slotHold{maker: n.id, key: w.keys[w.rand.IntN(len(w.keys))], n: w.between(1, 3)}
 	ttl := w.between(Millisecond, 300*Millisecond)
@@ -96,27 +98,29 @@ func (w *slotWorld) check() {
 	}
 }
 
+// run makes 300 random operations under faults, and checks the idle cluster. Once every TTL has passed, all
+// slots must be free.
 func (w *slotWorld) run() error {
-	const last = 2 * Second
+	const duration = 2 * Second
 	w.Meet(100 * Millisecond)
 	for range 300 {
-		w.After(w.between(0, last), func() {
+		w.After(w.between(0, duration), func() {
 			if n := w.nodes[w.rand.IntN(len(w.nodes))]; !n.gone && !n.leaving {
-				n.withEngine(func(now int64) { w.operate(n, now) })
+				n.withEngine(func(now int64) { w.randomSlotOperation(n, now) })
 			}
 		})
 	}
 	for range 10 {
-		w.randomFault(w.between(0, last))
+		w.randomFault(w.between(0, duration))
 	}
 	if w.opts.Files {
-		w.savePeriodically(last)
+		w.savePeriodically(duration)
 	}
-	if w.Run(2*last) != nil || w.Quiet(7*Second) != nil {
+	if w.Run(2*duration) != nil || w.Quiet(7*Second) != nil {
 		return w.err
 	}
 	w.check()
-	_ = w.Run(last + longSlotTTL + 2*Second - w.now) // delays in transit extend a TTL
+	_ = w.Run(duration + longSlotTTL + 2*Second - w.now) // delays in transit extend a TTL
 	for _, n := range w.nodes {
 		for _, k := range w.keys {
 			if r := n.engine.PeekSlots(n.now(), n.limits[0], n.limits[0].Hash(k.name), slotCapacity); !r.OK {
@@ -157,7 +161,7 @@ func TestSlotSeeds(t *testing.T) {
 	}
 	for what, n := range seen {
 		if n == 0 {
-			t.Errorf("no seed had %s", what)
+			t.Errorf("no seed had %s, want at least one", what)
 		}
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// TestSoak is TestSeeds, TestOwnerSeeds and a little of TestBound, for as long as STINT_SOAK says: make soak.
+// TestSoak runs the checks of TestSeeds and TestOwnerSeeds on successive seeds, and those of TestBound on
+// every twentieth, for the duration in STINT_SOAK. Run it with make soak.
 func TestSoak(t *testing.T) {
 	d := testkit.Soak(t)
 	began := time.Now()
@@ -16,7 +17,7 @@ func TestSoak(t *testing.T) {
 	for ; time.Since(began) < d && !t.Failed(); seed++ {
 		w, err := checkSeed(seed, nil)
 		if err != nil {
-			complain(t, seed, err)
+			reportSeedFailure(t, seed, err)
 		}
 		sum.Add(&w.Stats)
 		checkOwnerSeed(t, seed, nil)

@@ -63,7 +63,8 @@ func checkSeed(seed uint64, trace io.Writer) (*World, error) {
 	return w, runClockSeed(seed, trace)
 }
 
-func complain(t *testing.T, seed uint64, err error) {
+// reportSeedFailure reports err with the command that traces the seed.
+func reportSeedFailure(t *testing.T, seed uint64, err error) {
 	t.Helper()
 	t.Errorf("%v\nto trace: STINT_SEED=%d go test ./internal/testkit/sim -run TestSeeds -sim.trace", err, seed)
 }
@@ -75,7 +76,7 @@ func TestSeeds(t *testing.T) {
 	check := func(seed uint64) {
 		w, err := checkSeed(seed, traceOutput())
 		if err != nil {
-			complain(t, seed, err)
+			reportSeedFailure(t, seed, err)
 		}
 		sum.Add(&w.Stats)
 	}
@@ -86,19 +87,19 @@ func TestSeeds(t *testing.T) {
 		for _, seed := range []uint64{1359, 2435, 8580} { // they discard late usage, which one seed in 1,000 does
 			check(seed)
 		}
-		sawEverything(t, &sum)
+		checkCoverage(t, &sum)
 	}
 	t.Logf("%+v", sum)
 }
 
-// sawEverything checks that a sweep has reached every mark.
-func sawEverything(t *testing.T, s *Stats) {
+// checkCoverage checks that the seeds together have reached every [Mark], that is, every rare code path.
+func checkCoverage(t *testing.T, s *Stats) {
 	if s.Takes == 0 || s.Refused == 0 {
-		t.Errorf("%d admitted, %d refused", s.Takes, s.Refused)
+		t.Errorf("got %d allowed and %d denied takes, want some of each", s.Takes, s.Refused)
 	}
 	for m, n := range s.Reached {
 		if n == 0 && testkit.Size(false, true, true) { // the quick size has too few seeds
-			t.Errorf("no seed came to: %v", Mark(m))
+			t.Errorf("no seed reached the mark %q, want at least one", Mark(m))
 		}
 	}
 }
@@ -111,12 +112,12 @@ func TestDeterministic(t *testing.T) {
 		for i := range sums {
 			h := sha256.New()
 			if _, err := runSeed(seed, h, Mutant{}); err != nil {
-				complain(t, seed, err)
+				reportSeedFailure(t, seed, err)
 			}
 			sums[i] = h.Sum(nil)
 		}
 		if string(sums[0]) != string(sums[1]) {
-			t.Errorf("seed %d: got traces %x and %x", seed, sums[0], sums[1])
+			t.Errorf("seed %d: got traces %x and %x, want identical ones", seed, sums[0], sums[1])
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// apart returns the largest difference between two nodes' cluster times.
-func (w *World) apart() (most int64) {
+// clusterTimeSpread returns the largest difference between two nodes' cluster times.
+func (w *World) clusterTimeSpread() (most int64) {
 	for _, n := range w.nodes {
 		for _, m := range w.nodes {
 			most = max(most, n.clusterTime()-m.clusterTime())
@@ -31,7 +31,7 @@ func TestClusterTime(t *testing.T) {
 		if err := w.Run(25 * Second); err != nil {
 			t.Error(err)
 		}
-		if got, most := w.apart(), o.Net.Delay+o.Net.Jitter+25*o.PPM*2*Microsecond; got > most {
+		if got, most := w.clusterTimeSpread(), o.Net.Delay+o.Net.Jitter+25*o.PPM*2*Microsecond; got > most {
 			t.Errorf("seed %d: got %d µs apart, want at most %d: %v", seed, got/Microsecond, most/Microsecond, o.Skews)
 		}
 	}
@@ -40,19 +40,19 @@ func TestClusterTime(t *testing.T) {
 // Wall clocks of connected nodes jump 11 s forward and 8 h back. Cluster time does not jump, and an hourly
 // limit allows no more than before.
 func TestWallClockJumps(t *testing.T) {
-	for _, by := range []int64{11 * Second, -8 * 3600 * Second} {
-		for _, l := range kinds(50) {
-			w := three(l)
-			w.After(500*Millisecond, func() { w.SetWall(0, by) })
+	for _, jump := range []int64{11 * Second, -8 * 3600 * Second} {
+		for _, l := range limitPerAlgorithm(50) {
+			w := threeNodes(l)
+			w.After(500*Millisecond, func() { w.SetWall(0, jump) })
 			w.Drive(Load{PerSecond: 100}, 3*Second)
 			if err := w.Run(3 * Second); err != nil {
 				t.Error(err)
 			}
 			if got := w.keys[0].total; got < 50 || got > 54 {
-				t.Errorf("algorithm %d, %d s: got %d admitted, want 50 and what was under way", l.Algorithm, by/Second, got)
+				t.Errorf("algorithm %d, %d s: got %d allowed, want 50 plus at most 4 of overshoot", l.Algorithm, jump/Second, got)
 			}
-			if got := w.apart(); got > w.opts.Net.Delay {
-				t.Errorf("%d s: got %d µs apart", by/Second, got/Microsecond)
+			if got := w.clusterTimeSpread(); got > w.opts.Net.Delay {
+				t.Errorf("%d s: cluster times are %d µs apart, want at most the network delay", jump/Second, got/Microsecond)
 			}
 		}
 	}
@@ -60,29 +60,29 @@ func TestWallClockJumps(t *testing.T) {
 
 // A standalone node follows its wall clock. After a jump forward, it slews. After a jump back, its usage
 // counts in the window that is now current, and expires when that window ends.
-func TestWallClockJumpsAlone(t *testing.T) {
+func TestWallClockJumpsOnStandaloneNode(t *testing.T) {
 	testkit.Long(t)
-	for _, by := range []int64{11 * Second, -8 * 3600 * Second} {
-		for _, l := range kinds(50) {
+	for _, jump := range []int64{11 * Second, -8 * 3600 * Second} {
+		for _, l := range limitPerAlgorithm(50) {
 			if l.bucket() || l.log() {
-				continue // no wall clock comes in
+				continue // these algorithms do not use the wall clock
 			}
 			w := New(Options{Seed: 1, Nodes: 1, Limits: []Limit{l}, Epoch: 1_699_999_200*Second + 600*Second})
-			w.Take(0, Ask{0, 0, 50})
+			w.Take(0, Ask{Key: 0, N: 50})
 			_ = w.Run(Second)
-			w.SetWall(0, by)
+			w.SetWall(0, jump)
 			_ = w.Run(Second)
 			if got := w.Peek(0, 0, 0); got != 0 {
-				t.Errorf("algorithm %d, %d s: got %d left, want none: minted", l.Algorithm, by/Second, got)
+				t.Errorf("algorithm %d, %d s: got %d left after the jump, want 0", l.Algorithm, jump/Second, got)
 			}
 			if err := w.Run(3000 * Second); err != nil {
 				t.Error(err)
 			}
 			if got := w.Peek(0, 0, 0); l.Algorithm == FixedWindow && got != 50 {
-				t.Errorf("%d s: got %d left in the next hour, want all", by/Second, got)
+				t.Errorf("%d s: got %d left in the next hour, want 50", jump/Second, got)
 			}
 			if _ = w.Run(3600 * Second); w.Peek(0, 0, 0) != 50 {
-				t.Errorf("algorithm %d, %d s: got %d left an hour later: locked out", l.Algorithm, by/Second, w.Peek(0, 0, 0))
+				t.Errorf("algorithm %d, %d s: got %d left an hour later, want 50", l.Algorithm, jump/Second, w.Peek(0, 0, 0))
 			}
 		}
 	}
@@ -91,9 +91,9 @@ func TestWallClockJumpsAlone(t *testing.T) {
 // A node whose clock is 5 s or 5 h off joins a cluster. It then neither adds capacity nor locks keys out,
 // because all nodes count each delta in the window that its origin meant.
 func TestSkewedNodeJoins(t *testing.T) {
-	for _, by := range []int64{5 * Second, -5 * Second, 5 * 3600 * Second, -5 * 3600 * Second} {
-		for _, l := range kinds(50) {
-			w := New(Options{Seed: 1, Nodes: 4, Limits: []Limit{l}, Epoch: 1_699_999_200*Second + 600*Second, Skews: []int64{0, 0, 0, by}})
+	for _, skew := range []int64{5 * Second, -5 * Second, 5 * 3600 * Second, -5 * 3600 * Second} {
+		for _, l := range limitPerAlgorithm(50) {
+			w := New(Options{Seed: 1, Nodes: 4, Limits: []Limit{l}, Epoch: 1_699_999_200*Second + 600*Second, Skews: []int64{0, 0, 0, skew}})
 			late := w.nodes[3]
 			for _, a := range w.nodes[:3] {
 				for _, b := range w.nodes[:3] {
@@ -108,16 +108,16 @@ func TestSkewedNodeJoins(t *testing.T) {
 				late.up(n, Millisecond)
 			}
 			_ = w.Run(Second)
-			if got := w.apart(); got > w.opts.Net.Delay {
-				t.Errorf("%d s: got %d µs apart", by/Second, got/Microsecond)
+			if got := w.clusterTimeSpread(); got > w.opts.Net.Delay {
+				t.Errorf("%d s: cluster times are %d µs apart, want at most the network delay", skew/Second, got/Microsecond)
 			}
-			w.Take(0, Ask{0, 0, 20})
+			w.Take(0, Ask{Key: 0, N: 20})
 			w.Drive(Load{PerSecond: 100, Nodes: []float64{1, 1, 1, 5}}, 2*Second)
 			if err := w.Run(2 * Second); err != nil {
 				t.Error(err)
 			}
 			if got := w.keys[0].total; got < 50 || got > 54 {
-				t.Errorf("algorithm %d, %d s: got %d admitted, want 50 and what was under way", l.Algorithm, by/Second, got)
+				t.Errorf("algorithm %d, %d s: got %d allowed, want 50 plus at most 4 of overshoot", l.Algorithm, skew/Second, got)
 			}
 			if err := w.Quiet(10 * Second); err != nil {
 				t.Error(err)
