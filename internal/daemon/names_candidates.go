@@ -1,0 +1,170 @@
+package daemon
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/sample"
+	"github.com/stint-go/stint/internal/keyform"
+	"github.com/stint-go/stint/internal/text/redact"
+	"github.com/stint-go/stint/rules"
+)
+
+const unknownDigest = "the key is a short digest, which a node knows only if it has denied that key recently: " +
+	"ask each node, or use the key itself"
+
+// A candidate is a key that a name can stand for.
+type candidate struct {
+	rules.Target
+	fit    int    // see keyform.Unfit
+	source string // what the name was read as
+	values int    // how many values the name was split into; at least 1
+
+	together bool     // see keyform.Reading
+	mayBeID  bool     // a rules file reads the name as a secret, but rules.Identify can return it as it is
+	state    keyState // zero unless choose needs it
+}
+
+// candidates returns the keys that name can stand for: the best fit first and, among equals, a digest
+// before a key that would reveal it. The name itself can be one that does not fit.
+func (d *Daemon) candidates(limit, name string, uses []keyform.Use) []candidate {
+	var all []candidate
+	for _, key := range d.keysShownAs(limit, name) {
+		// Lists show a secret key as a digest, never truncated. Tokens can share a long prefix, so
+		// accepting one would let a lookup find other callers' keys. See TestPrefixFindsNoSecretKeys.
+		if c := d.stored(limit, key, uses); redact.IsLabel(name) || d.shownKey(&c.Target) == key {
+			all = append(all, c)
+		}
+	}
+	listed := len(all) > 0
+	unknownLabel := !listed && redact.IsLabel(name)
+	literal := keyform.Reading{Key: name}
+	for _, use := range uses {
+		for _, r := range use.Form.Read(name) {
+			// A truncated key still starts like a stored one. If it kept that fit, it would be
+			// chosen as it is, and a change would miss the full key that the list stands for.
+			if listed {
+				r.Fit = min(r.Fit, keyform.Loose)
+			}
+			// No route of a rules file builds an unmatched key, but /v1/take counts under it.
+			// Without its reading, a peek would miss what those takes have used.
+			isTakesKey := r.Why != ""
+			if (r.Fit >= 0 || isTakesKey) && !redact.IsLabel(name) {
+				all = append(all, d.candidate(limit, r, uses))
+			} else if r.Key == name {
+				literal.Limit = r.Limit
+			}
+		}
+	}
+	if len(uses) > 0 || len(all) > 0 || unknownLabel {
+		literal.Fit = keyform.Unfit
+	}
+	if unknownLabel {
+		literal.Why = unknownDigest
+	}
+	// The program around an embedded page can take with any key, so the name itself is a candidate;
+	// see TestStoredKeysKeepTheirMeaning. But reading its state under a strict limit sends it to Redis,
+	// so it is left out if it may be a secret; see TestCommandsSendNoSecretToRedis. An operator therefore
+	// finds a key that no rule builds only while it has usage, and never under a strict limit with hashed
+	// keys. The program must use the Go API for those.
+	l, _ := d.node.Limit(limit)
+	asSecret := slices.ContainsFunc(all, func(c candidate) bool { return c.Secret })
+	revealsToStore := l.Mode == stint.Strict && asSecret
+	if len(all) == 0 || d.embedded && !revealsToStore {
+		c := d.candidate(limit, literal, uses)
+		c.mayBeID = asSecret && fromFile(uses)
+		all = append(all, c)
+	}
+	slices.SortStableFunc(all, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(b.fit, a.fit), cmp.Compare(rank(b.Secret), rank(a.Secret)))
+	})
+	var distinct []candidate
+	for _, c := range all {
+		if !slices.ContainsFunc(distinct, func(e candidate) bool { return e.Key == c.Key }) {
+			distinct = append(distinct, c)
+		}
+	}
+	return distinct
+}
+
+func rank(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// candidate returns a reading of a name with the limits that count it.
+func (d *Daemon) candidate(limit string, r keyform.Reading, uses []keyform.Use) candidate {
+	c := candidate{Target: rules.Target{Key: r.Key, Secret: r.Secret, Unmatched: r.Why, DryRun: len(uses) > 0}}
+	c.fit, c.source, c.values, c.together = r.Fit, r.Source, max(r.Values, 1), r.Together
+	base := limit
+	for _, use := range uses {
+		base, c.Credential = cmp.Or(use.Base, base), c.Credential || use.Credential
+		// One middleware that enforces the limit is enough to deny the caller. Calling the limit a dry
+		// run would hide that denial from a peek. See TestDryRunHidesNoEnforcingMiddleware.
+		c.DryRun = c.DryRun && (use.DryRun || use.DryRoutes && d.embedded)
+	}
+	defined := func(name string) stint.Limit {
+		l, ok := d.definedLimit(name)
+		if !ok {
+			l, _ = d.node.Limit(limit)
+		}
+		return l
+	}
+	c.Limit, c.Base = defined(cmp.Or(r.Limit, limit)), defined(base)
+	return c
+}
+
+// stored returns the candidate for a key that a request has had.
+func (d *Daemon) stored(limit, key string, uses []keyform.Use) candidate {
+	reading := keyform.Reading{Key: key}
+	for _, use := range uses {
+		for _, r := range use.Form.Read(key) {
+			if r.Key == key {
+				reading.Limit = cmp.Or(reading.Limit, r.Limit)
+			}
+		}
+	}
+	reading.Fit, reading.Source = keyform.Stored, "a denied key"
+	c := d.candidate(limit, reading, uses)
+	// Otherwise a command with a digest from stint top would print, log and list the API key behind it.
+	c.Credential = c.Credential || d.shownInTop(limit, key) != key
+	return c
+}
+
+// keysShownAs returns the recently denied or banned keys that a list shows as text, because it hides or truncates them.
+// A shortened digest from stint top therefore finds its key only on a node that has denied it in about the last minute, or has a ban of it.
+func (d *Daemon) keysShownAs(limit, text string) (keys []string) {
+	isLabel := redact.IsLabel(text)
+	if !isLabel && len(text) != sample.NameBytes && !strings.ContainsRune(text, utf8.RuneError) {
+		return nil
+	}
+	known := d.forms.Denied(limit)
+	if isLabel {
+		for _, ban := range d.node.Bans() {
+			if ban.Limit == limit && len(ban.Key) < gossip.MaxLabel {
+				known = append(known, ban.Key)
+			}
+		}
+	}
+	return slices.DeleteFunc(known, func(key string) bool {
+		// A list truncates a key, and JSON then replaces each byte of invalid UTF-8, as this does.
+		inJSON := string([]rune(key[:min(len(key), sample.NameBytes)]))
+		return key == text || redact.Label(key) != text && inJSON != text
+	})
+}
+
+// mentioning returns the recently denied keys of which name is one part, such as a login name without its address.
+func (d *Daemon) mentioning(limit string, n *naming) (all []candidate) {
+	for _, key := range d.forms.Denied(limit) {
+		if slices.ContainsFunc(n.uses, func(use keyform.Use) bool { return use.Form.Mentions(key, n.name) }) {
+			all = append(all, d.stored(limit, key, n.uses))
+		}
+	}
+	return all
+}

@@ -1,0 +1,115 @@
+package daemon
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/engine/sample"
+	"github.com/stint-go/stint/internal/keyform"
+	"github.com/stint-go/stint/internal/text/redact"
+	"github.com/stint-go/stint/rules"
+)
+
+// shownKey returns the key of t as a response or the log may show it.
+func (d *Daemon) shownKey(t *rules.Target) string {
+	// The node learns that a limit's keys are credentials only from its first request. Until then,
+	// it would show the credential in a response and in the audit log.
+	if (t.Credential || d.mayBeUnhashedSecret(t)) && !redact.IsLabel(t.Key) {
+		return redact.Key(t.Key)
+	}
+	return d.node.ShownKey(d.node.ShownKey(t.Key, t.Limit), t.Base)
+}
+
+// mayBeUnhashedSecret reports whether no route builds the key of t, while some limit of the rules counts by a
+// secret. The operator may have given an API key under the wrong limit, or without the key's other parts.
+func (d *Daemon) mayBeUnhashedSecret(t *rules.Target) bool {
+	return t.Unmatched != "" && slices.ContainsFunc(d.forms.Limits(), d.countsBySecret)
+}
+
+func (d *Daemon) countsBySecret(limit string) bool {
+	return slices.ContainsFunc(d.forms.Uses(limit), func(use keyform.Use) bool {
+		return use.Credential || strings.Contains(use.Form.String(), "secret ")
+	})
+}
+
+// keyText returns the values of a joined key, or "". It takes the key as a list shows it, so it reveals no secret.
+func (d *Daemon) keyText(limit, shown string) string {
+	return keyform.Readable(shown, d.forms.Uses(limit))
+}
+
+// hides reports whether the key of t may be a secret, or the digest of one.
+func (d *Daemon) hides(t *rules.Target) bool { return t.Secret || d.shownKey(t) != t.Key }
+
+// subject returns the fields of a response about the key that n has chosen.
+func (d *Daemon) subject(n *naming) (s api.Subject) {
+	if shown := d.shownKey(n.key()); shown != n.name {
+		s.CountedAs = shown
+	}
+	s.Warn(d.doubt(n))
+	return s
+}
+
+// subjectOfRead is subject for a peek or a usage report.
+func (d *Daemon) subjectOfRead(n *naming) api.Subject {
+	s := d.subject(n)
+	excluded, _ := d.exclusion(n)
+	s.Warn(excluded)
+	return s
+}
+
+// doubt says why the chosen key may not be the intended one, or returns "".
+func (d *Daemon) doubt(n *naming) string {
+	t := n.key()
+	switch {
+	case !n.fits() && t.Unmatched == unknownDigest:
+		return unknownDigest
+	case !n.fits() && n.isNetwork() && t.Unmatched == "": // a rules file gives its own advice
+		return "no request has this key; " + n.describeForm() + "; to block a /24 or /48, ban it under a limit that counts by network, and otherwise use your CDN or firewall"
+	case !n.fits():
+		return cmp.Or(t.Unmatched, "no request has this key") + "; " + n.describeForm()
+	case len(n.best) > 1 && t.Secret && slices.ContainsFunc(n.best, func(c candidate) bool { return strings.EqualFold(c.Key, n.name) }):
+		return fmt.Sprintf("limit %q has both secret and plain keys: use the key %s if this one is a secret, or enclose it in double quotes if not",
+			nameOf(t.Base), t.Key)
+	case len(n.best) > 1:
+		return "the key is ambiguous: it can be " + d.list(n.best) + "; use one of these keys, or put 1: or 2: before a value to select an alternative"
+	case len(n.other) > 0:
+		return "the key was taken as it is, but can also mean " + d.list(n.other)
+	}
+	return ""
+}
+
+// forms names what a limit counts by.
+func (n *naming) forms() string {
+	var forms []string
+	for _, use := range n.uses {
+		if form := use.Form.String(); !slices.Contains(forms, form) {
+			forms = append(forms, form)
+		}
+	}
+	return strings.Join(forms, ", or by ")
+}
+
+// describeForm says what a limit counts by.
+func (n *naming) describeForm() string {
+	text := fmt.Sprintf("limit %q counts by %s", nameOf(n.key().Base), n.forms())
+	if n.hasParts() {
+		text += ": give one value for each part, separated by spaces"
+	}
+	return text
+}
+
+// list describes candidates. If the first is a digest, the others would reveal its secret.
+func (d *Daemon) list(all []candidate) string {
+	items := make([]string, len(all))
+	for i, c := range all {
+		key := d.shownKey(&c.Target)
+		if all[0].Secret && !c.Secret || len(key) > sample.NameBytes {
+			key = redact.Label(c.Key)
+		}
+		items[i] = fmt.Sprintf("%q (%s)", key, c.source)
+	}
+	return strings.Join(items, " or ")
+}
