@@ -29,43 +29,46 @@ type candidate struct {
 	state    keyState // zero unless choose needs it
 }
 
-// candidates returns the keys that name can stand for: the best fit first and, among equals, a digest
-// before a key that would reveal it. The name itself can be one that does not fit.
+// A nameKind says whether a name is a value, or what a list such as stint top shows in place of a key.
+type nameKind int
+
+const (
+	ordinaryName    nameKind = iota // one or more values, or a whole key
+	truncatedKey                    // a recently denied key that a list cannot show in full
+	matchedDigest                   // the short digest of a recently denied or banned key
+	unmatchedDigest                 // a short digest of no key that this node knows
+)
+
+// kindOfName classifies name, given the keys that a list shows as it.
+func kindOfName(name string, listed []candidate) nameKind {
+	switch {
+	case redact.IsLabel(name) && len(listed) > 0:
+		return matchedDigest
+	case redact.IsLabel(name):
+		return unmatchedDigest
+	case len(listed) > 0:
+		return truncatedKey
+	}
+	return ordinaryName
+}
+
+// candidates returns the keys that name can stand for, best first. There is at least one. They are:
+//
+//  1. The keys that a list shows as name, because it hides or truncates them.
+//  2. The keys that the limit's forms build from name, unless it is a short digest.
+//  3. The name itself, if there is no other candidate or the page is embedded. It fits only
+//     if it is an ordinary name, and the limit has no known form.
+//
+// For example, under a limit by user ("1:") or else by address ("2:"), an embedded page reads 192.0.2.1 as
+// 2:192.0.2.1, which fits best, then as 1:192.0.2.1, and last as 192.0.2.1, which does not fit.
 func (d *Daemon) candidates(limit, name string, uses []keyform.Use) []candidate {
-	var all []candidate
-	for _, key := range d.keysShownAs(limit, name) {
-		// Lists show a secret key as a digest, never truncated. Tokens can share a long prefix, so
-		// accepting one would let a lookup find other callers' keys. See TestPrefixFindsNoSecretKeys.
-		if c := d.stored(limit, key, uses); redact.IsLabel(name) || d.shownKey(&c.Target) == key {
-			all = append(all, c)
-		}
+	all := d.listedCandidates(limit, name, uses)
+
+	built, literal := readForms(name, kindOfName(name, all), uses)
+	for _, r := range built {
+		all = append(all, d.candidate(limit, r, uses))
 	}
-	listed := len(all) > 0
-	unknownLabel := !listed && redact.IsLabel(name)
-	literal := keyform.Reading{Key: name}
-	for _, use := range uses {
-		for _, r := range use.Form.Read(name) {
-			// A truncated key still starts like a stored one. If it kept that fit, it would be
-			// chosen as it is, and a change would miss the full key that the list stands for.
-			if listed {
-				r.Fit = min(r.Fit, keyform.Loose)
-			}
-			// No route of a rules file builds an unmatched key, but /v1/take counts under it.
-			// Without its reading, a peek would miss what those takes have used.
-			isTakesKey := r.Why != ""
-			if (r.Fit >= 0 || isTakesKey) && !redact.IsLabel(name) {
-				all = append(all, d.candidate(limit, r, uses))
-			} else if r.Key == name {
-				literal.Limit = r.Limit
-			}
-		}
-	}
-	if len(uses) > 0 || len(all) > 0 || unknownLabel {
-		literal.Fit = keyform.Unfit
-	}
-	if unknownLabel {
-		literal.Why = unknownDigest
-	}
+
 	// The program around an embedded page can take with any key, so the name itself is a candidate;
 	// see TestStoredKeysKeepTheirMeaning. But reading its state under a strict limit sends it to Redis,
 	// so it is left out if it may be a secret; see TestCommandsSendNoSecretToRedis. An operator therefore
@@ -79,6 +82,55 @@ func (d *Daemon) candidates(limit, name string, uses []keyform.Use) []candidate 
 		c.mayBeID = asSecret && fromFile(uses)
 		all = append(all, c)
 	}
+	return bestFirst(all)
+}
+
+// listedCandidates returns the candidates for the keys that a list shows as name.
+func (d *Daemon) listedCandidates(limit, name string, uses []keyform.Use) (all []candidate) {
+	for _, key := range d.keysShownAs(limit, name) {
+		// Lists show a secret key as a digest, never truncated. Tokens can share a long prefix, so
+		// accepting one would let a lookup find other callers' keys. See TestPrefixFindsNoSecretKeys.
+		if c := d.stored(limit, key, uses); redact.IsLabel(name) || d.shownKey(&c.Target) == key {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// readForms returns the keys that the forms of uses build from name, and the reading of name as a key itself.
+func readForms(name string, kind nameKind, uses []keyform.Use) (built []keyform.Reading, literal keyform.Reading) {
+	literal = keyform.Reading{Key: name, Fit: keyform.Unfit}
+	switch {
+	case kind == ordinaryName && len(uses) == 0:
+		literal.Fit = keyform.Loose
+	case kind == unmatchedDigest:
+		literal.Why = unknownDigest
+	}
+
+	for _, use := range uses {
+		for _, r := range use.Form.Read(name) {
+			// A reading with a reason has a key that no route of a rules file builds, but /v1/take
+			// counts under it. Without that reading, a peek would miss what those takes have used.
+			countable := r.Fit >= 0 || r.Why != ""
+			switch {
+			case countable && kind == ordinaryName:
+				built = append(built, r)
+			case countable && kind == truncatedKey:
+				// A truncated key still starts like a stored one. If it kept that fit, it would be
+				// chosen as it is, and a change would miss the full key that the list stands for.
+				r.Fit = min(r.Fit, keyform.Loose)
+				built = append(built, r)
+			case r.Key == name:
+				literal.Limit = r.Limit
+			}
+		}
+	}
+	return built, literal
+}
+
+// bestFirst sorts all by fit and, among equals, puts a digest before a key that would reveal it.
+// It returns the first candidate for each key.
+func bestFirst(all []candidate) []candidate {
 	slices.SortStableFunc(all, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(b.fit, a.fit), cmp.Compare(rank(b.Secret), rank(a.Secret)))
 	})

@@ -13,6 +13,8 @@ import (
 	"github.com/stint-go/stint/rules"
 )
 
+// This file reports which key a name was read as, and why that may be the wrong one, without revealing a secret.
+
 // shownKey returns the key of t as a response or the log may show it.
 func (d *Daemon) shownKey(t *rules.Target) string {
 	// The node learns that a limit's keys are credentials only from its first request. Until then,
