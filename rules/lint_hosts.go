@@ -30,6 +30,7 @@ func (l *linter) hosts() {
 			general = append(general, overlap{l.set.routes[e.name], method, path})
 		}
 	}
+
 	known := map[[2]string][]overlap{} // many hosts have the same routes
 	for _, e := range entries {
 		method, host, path := routing.Split(e.name)
@@ -40,6 +41,7 @@ func (l *linter) hosts() {
 		if _, ok := known[shape]; !ok {
 			known[shape] = l.overlaps(method, path, general)
 		}
+
 		var hidden []string
 		example := ""
 		for _, o := range known[shape] {
@@ -53,6 +55,7 @@ func (l *linter) hosts() {
 			hidden = append(hidden, o.general.pattern)
 			example = cmp.Or(example, strings.TrimSpace(o.method+" "+host+o.path))
 		}
+
 		if len(hidden) > 0 {
 			l.fault(e.at, e.field, "hides %s on this host, because a route with a host always wins: repeat each with the host, such as %s",
 				strings.Join(hidden, ", "), example)

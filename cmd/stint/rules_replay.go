@@ -115,6 +115,7 @@ func (f *limitFlags) rules() (*rules.Set, error) {
 		}
 		rates = append(rates, text)
 	}
+
 	fields := map[string]any{
 		"routes":          map[string]any{"default": rates},
 		"trusted_proxies": append([]string{}, strings.Fields(strings.ReplaceAll(strings.Join(f.proxies, " "), ",", " "))...),
@@ -126,6 +127,7 @@ func (f *limitFlags) rules() (*rules.Set, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	set, err := rules.Parse("--limit", text)
 	if faults, ok := errors.AsType[rules.Faults](err); ok {
 		for _, field := range []string{"trusted_proxies", "forwarded_header"} {

@@ -75,11 +75,13 @@ func (a *clientAudit) add(e *entry, r *http.Request) {
 	for t := uint16(e.traits); t != 0; t &= t - 1 {
 		a.traits[bits.TrailingZeros16(t)]++
 	}
+
 	client := parseAddress(e.client)
 	if !client.IsValid() {
 		a.noIP++
 		return
 	}
+
 	unused, behindProxy := e.forwarded, a.header != "" && a.set.Trusts(r)
 	if behindProxy {
 		if r.Header[a.header] == nil {
@@ -94,6 +96,7 @@ func (a *clientAudit) add(e *entry, r *http.Request) {
 			a.unnamed.add(client)
 		}
 	}
+
 	// Behind a trusted proxy, what precedes a public address is set by the client,
 	// unless that address is a CDN's. Only the whole log can show which.
 	settled := a.header != "" && (behindProxy || e.traits&chained != 0) && !isPrivate(client)

@@ -115,6 +115,7 @@ func (m *merger) fill(ctx context.Context, s *source, capacity int) error {
 		if m.lines++; m.lines%progressLines == 0 && m.progress != nil {
 			m.progress(m.lines)
 		}
+
 		var e *entry
 		if err = errTooLong; !tooLong {
 			e, err = m.parse(line)
@@ -129,6 +130,7 @@ func (m *merger) fill(ctx context.Context, s *source, capacity int) error {
 			}
 			continue
 		}
+
 		e.line, e.wrappers = s.line, wrappers
 		s.runs.add(e.at, start)
 		if e.traits&withPort != 0 {

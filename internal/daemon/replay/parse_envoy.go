@@ -25,12 +25,14 @@ func (p *parser) envoy(stamp, text string) (e *entry, err error) {
 		return nil, errFormat
 	}
 	e.setRequest(request)
+
 	quoted, unquoted := text, ""
 	end := strings.LastIndexByte(text, '"')
 	cut := end < 1 || text[end-1] == ' ' // the last quote opens a field
 	if !cut {
 		quoted, unquoted = text[:end], text[end+1:]
 	}
+
 	values := strings.Split(quoted, `" "`)
 	const before = 4 // fields before the upstream; quotes in the agent make it seem more
 	if i := slices.IndexFunc(values[min(before, len(values)):], isUpstream); i >= 0 {
@@ -45,6 +47,7 @@ func (p *parser) envoy(stamp, text string) (e *entry, err error) {
 	} else {
 		return nil, errFormat
 	}
+
 	if words := strings.Fields(unquoted); len(words) >= 4 && isAddress(words[3]) {
 		e.format, e.client, e.forwarded = istioFormat, words[3], strings.TrimPrefix(values[0], "-")
 		e.setDirection(words[0])

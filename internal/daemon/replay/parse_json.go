@@ -64,6 +64,7 @@ func (p *parser) caddy(line []byte) (*entry, error) {
 			Headers  http.Header `json:"headers"`
 		} `json:"request"`
 	}
+
 	r := &l.Request
 	clear(p.headers)
 	r.Headers = p.headers
@@ -72,6 +73,7 @@ func (p *parser) caddy(line []byte) (*entry, error) {
 		return nil, nil
 	}
 	p.headers = r.Headers
+
 	if l.Logger != "" && !strings.HasPrefix(l.Logger, "http.log.access") { // the error log repeats requests
 		return nil, errRequest
 	}
@@ -79,11 +81,13 @@ func (p *parser) caddy(line []byte) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	e := p.newEntry(caddyFormat)
 	e.client, e.user = cmp.Or(r.IP, r.Addr, r.ClientIP), l.User
 	e.method, e.target, e.host = r.Method, r.URI, r.Host
 	e.at = end - int64(caddyDuration(string(l.Duration)))
 	e.setStatus(wholeNumber(strings.Trim(string(l.Status), `"`)))
+
 	for name, values := range r.Headers {
 		if name = http.CanonicalHeaderKey(name); name == forwardedFor {
 			e.forwarded = strings.Join(values, ", ")

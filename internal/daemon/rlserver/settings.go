@@ -75,6 +75,7 @@ func ParseSettings(environ []string) (*Settings, error) {
 		requireConfig: !e.enabled("FORCE_START_WITHOUT_INITIAL_CONFIG"),
 		requireDomain: e.enabled("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED"),
 	}
+
 	if path := e.text("GRPC_UDS", ""); path != "" {
 		s.addresses[grpcListener] = address{"unix", path, "GRPC_UDS"}
 	}
@@ -92,6 +93,7 @@ func ParseSettings(environ []string) (*Settings, error) {
 	if e.choice("CONFIG_TYPE", "FILE", "GRPC_XDS_SOTW") != "FILE" {
 		s.xds = parseXDS(e)
 	}
+
 	s.ignored = e.ignored()
 	return s, errors.Join(e.errs...)
 }

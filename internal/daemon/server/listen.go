@@ -32,6 +32,7 @@ func (s *instance) listen() (_ net.Listener, err error) {
 			return verify(state)
 		}
 	}
+
 	network, addr := "tcp", c.HTTP
 	if path, ok := api.SocketPath(c.HTTP); ok {
 		network, addr = "unix", path
@@ -46,6 +47,7 @@ func (s *instance) listen() (_ net.Listener, err error) {
 	if err != nil {
 		return nil, flagError("http", err)
 	}
+
 	listener = socket.BoundHeaders(listener)
 	if config != nil {
 		listener = tls.NewListener(listener, config)
