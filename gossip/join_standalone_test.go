@@ -58,7 +58,7 @@ func TestStandaloneNodeJoins(t *testing.T) {
 
 // When a node starts to join again, its peers open new sessions at once, without waiting for their
 // streams to time out.
-func TestNewcomerIsHeldForAtOnce(t *testing.T) {
+func TestRejoiningNodeGetsSessionsAtOnce(t *testing.T) {
 	w := newWorld(t)
 	w.autoRedial = true
 	l := addStandalone(w, "l", 1, 2)
@@ -131,7 +131,7 @@ func TestTwoStandaloneNodesConverge(t *testing.T) {
 // A joining node discovers a standalone node first, and then a cluster. The standalone node must not
 // act as donor while the joining node knows members that it does not. As a donor it would never join
 // them itself, and would miss their usage.
-func TestLoneNodeMetThroughANewcomer(t *testing.T) {
+func TestStandaloneNodeJoinsBeforeItDonates(t *testing.T) {
 	for late := range int64(40) {
 		w := newWorld(t)
 		w.autoRedial = true
