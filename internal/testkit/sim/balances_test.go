@@ -20,10 +20,10 @@ func TestBalancesAgree(t *testing.T) {
 		net := o.Net
 		o.Net = Net{Delay: Millisecond} // a full bucket dates an update later by the delay
 		w := New(o)
-		w.Meet(Millisecond)
+		w.DiscoverAll(Millisecond)
 		_ = w.Run(500 * Millisecond)
-		w.Take(0, Ask{Key: 0, N: 1000})
-		w.Take(1, Ask{Key: 1, N: 1000})
+		w.Take(0, Request{Key: 0, N: 1000})
+		w.Take(1, Request{Key: 1, N: 1000})
 		_ = w.Run(500 * Millisecond)
 		w.opts.Net, w.since = net, w.now
 		w.Drive(Load{PerSecond: 600, Most: 2}, 3*Second)
@@ -33,7 +33,7 @@ func TestBalancesAgree(t *testing.T) {
 		if err := w.Run(3 * Second); err != nil {
 			t.Error(err)
 		}
-		if err := w.Quiet(6 * Second); err != nil {
+		if err := w.Converge(6 * Second); err != nil {
 			t.Error(err)
 		}
 		compared += w.Stats.Reached[Compared]
@@ -61,18 +61,18 @@ func TestFaultsChangeNoTotal(t *testing.T) {
 			o.Ledger.MaxBytes, o.Ledger.PartitionMemory = 0, 0
 			o.Limits = []Limit{{Name: "daily", Events: 1000, Per: 24 * 3600 * Second, Burst: 1000, Keys: 3}}
 			w := New(o)
-			w.Meet(50 * Millisecond)
+			w.DiscoverAll(50 * Millisecond)
 			w.faultsEnded = true
 			_ = w.Run(Second) // until all have joined, because a node that is declared dead earlier loses updates
 			w.faultsEnded = !faulty
 			for take := range int64(600) { // the same takes in both runs
-				w.At(w.now+take*3*Millisecond, func() { w.Take(int(take*take%5), Ask{Key: int(take % 3), N: 1 + take%4}) })
+				w.At(w.now+take*3*Millisecond, func() { w.Take(int(take*take%5), Request{Key: int(take % 3), N: 1 + take%4}) })
 			}
 			for range 10 {
 				w.randomHarmlessFault(w.now + w.between(0, 2*Second))
 			}
 			_ = w.Run(2 * Second)
-			if err := w.Quiet(6 * Second); err != nil {
+			if err := w.Converge(6 * Second); err != nil {
 				t.Errorf("faulty %v: %v", faulty, err)
 			}
 			for host := range w.nodes {

@@ -10,8 +10,8 @@ import (
 // reachableCluster returns a cluster in which the overshoot bound holds: peers are reachable and the delay is
 // constant. All links are open and all limits announced.
 func reachableCluster(seed uint64, nodes int, delay int64, l Limit) *World {
-	w := New(Options{Seed: seed, Nodes: nodes, Limits: []Limit{l}, Net: Net{Delay: delay}, InTouch: true})
-	w.Meet(Millisecond)
+	w := New(Options{Seed: seed, Nodes: nodes, Limits: []Limit{l}, Net: Net{Delay: delay}, Reachable: true})
+	w.DiscoverAll(Millisecond)
 	_ = w.Run(2 * Second)
 	return w
 }

@@ -40,7 +40,7 @@ func burstRatio(t *testing.T, nodes int, span int64) (ratio float64) {
 		w := reachableCluster(uint64(start), nodes, Millisecond, perSecond(burst, burst))
 		for i := range nodes * burst {
 			at := start*5*Millisecond + w.rand.Int64N(span+1)
-			w.After(at, func() { w.Take(i%nodes, Ask{Key: 0, N: 1}) })
+			w.After(at, func() { w.Take(i%nodes, Request{Key: 0, N: 1}) })
 		}
 		if err := w.Run(Second / 4); err != nil {
 			t.Fatal(err)

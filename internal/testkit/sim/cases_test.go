@@ -10,10 +10,10 @@ import (
 // exactly one is allowed in 30 s, on either node.
 func TestOneEventPerPeriod(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{{Name: "a", Events: 1, Per: 30 * Second, Burst: 1, Keys: 1}}})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	_ = w.Run(Second)
 	for i := range int64(300) {
-		w.After(i*Second+Millisecond, func() { w.Take(int(i%2), Ask{Key: 0, N: 1}) })
+		w.After(i*Second+Millisecond, func() { w.Take(int(i%2), Request{Key: 0, N: 1}) })
 	}
 	if err := w.Run(300 * Second); err != nil {
 		t.Error(err)
@@ -28,7 +28,7 @@ func TestOneEventPerPeriod(t *testing.T) {
 func TestSmallRateUnderOverload(t *testing.T) {
 	for seed := range seeds(t, testkit.Size(2, 5, 10)) {
 		w := New(Options{Seed: seed, Limits: []Limit{{Name: "a", Events: 3, Per: Second, Burst: 3, Keys: 1}}})
-		w.Meet(Millisecond)
+		w.DiscoverAll(Millisecond)
 		_ = w.Run(Second)
 		w.Drive(Load{PerSecond: 10}, 60*Second)
 		if err := w.Run(60 * Second); err != nil {
@@ -43,12 +43,12 @@ func TestSmallRateUnderOverload(t *testing.T) {
 // One node can consume the cluster's whole budget.
 func TestOneNodeGetsTheWholeLimit(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 10, Limits: []Limit{{Name: "a", Events: 100, Per: 60 * Second, Burst: 100, Keys: 1}}})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	_ = w.Run(Second)
-	if !w.Take(7, Ask{Key: 0, N: 60}) {
+	if !w.Take(7, Request{Key: 0, N: 60}) {
 		t.Error("a take of 60 out of 100 was denied, want it allowed")
 	}
-	if err := w.Quiet(Second); err != nil {
+	if err := w.Converge(Second); err != nil {
 		t.Error(err)
 	}
 }
@@ -59,7 +59,7 @@ func TestPartitionLeavesDebt(t *testing.T) {
 	l := perSecond(10, 10)
 	for _, queueFrames := range []bool{false, true} {
 		w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l}})
-		w.Meet(Millisecond)
+		w.DiscoverAll(Millisecond)
 		_ = w.Run(Second)
 		w.partition(0, 1, queueFrames)
 		w.partition(1, 0, queueFrames)
@@ -70,7 +70,7 @@ func TestPartitionLeavesDebt(t *testing.T) {
 		if got := w.keys[0].total; got < 175 || got > 182 {
 			t.Errorf("queueFrames %v: got %d allowed on two sides, want about 2×90", queueFrames, got)
 		}
-		if err := w.Quiet(4 * Second); err != nil {
+		if err := w.Converge(4 * Second); err != nil {
 			t.Error(err)
 		}
 		if w.Stats.Forgiven == 0 {
@@ -83,7 +83,7 @@ func TestPartitionLeavesDebt(t *testing.T) {
 func TestHealLocksNoKeyOut(t *testing.T) {
 	l := perSecond(10, 10)
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l}})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	_ = w.Run(Second)
 	w.partition(0, 1, false)
 	w.partition(1, 0, false)
@@ -113,10 +113,10 @@ func TestUndefinedLimitKeepsUsage(t *testing.T) {
 	for _, opaque := range []bool{false, true} {
 		l := Limit{Name: "a", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 2, Without: 1, Opaque: opaque}
 		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}})
-		w.Meet(Millisecond)
+		w.DiscoverAll(Millisecond)
 		for range 30 {
-			w.After(Second, func() { w.Take(0, Ask{Key: 0, N: 1}) })
-			w.After(2*Second, func() { w.Take(1, Ask{Key: 0, N: 1}) })
+			w.After(Second, func() { w.Take(0, Request{Key: 0, N: 1}) })
+			w.After(2*Second, func() { w.Take(1, Request{Key: 0, N: 1}) })
 		}
 		_ = w.Run(3 * Second)
 		w.Define(2, 0)
@@ -125,10 +125,10 @@ func TestUndefinedLimitKeepsUsage(t *testing.T) {
 				t.Errorf("opaque %v: got %d left of key %d, want %d", opaque, got, k, want)
 			}
 		}
-		if !w.Take(2, Ask{Key: 0, N: 40}) || w.Take(2, Ask{Key: 0, N: 1}) {
+		if !w.Take(2, Request{Key: 0, N: 40}) || w.Take(2, Request{Key: 0, N: 1}) {
 			t.Errorf("opaque %v: want a take of 40 allowed and the next denied, got a different decision", opaque)
 		}
-		if err := w.Quiet(Second); err != nil {
+		if err := w.Converge(Second); err != nil {
 			t.Errorf("opaque %v: %v", opaque, err)
 		}
 	}

@@ -111,7 +111,7 @@ func (w *World) checkExcess(n *Node, k *key, at int) {
 	if excess > most+float64(k.refunded) {
 		w.failOvershoot("%v overspends key %d by %.3f events, with %d not received", n, k.index, excess, unreceived)
 	}
-	if w.opts.InTouch {
+	if w.opts.Reachable {
 		w.checkBound(n, k, excess, unreceived)
 	}
 }

@@ -11,10 +11,10 @@ import (
 func TestConcurrentChargesAgree(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := threeNodes(l)
-		w.Charge(0, Ask{Key: 0, N: 5000})
-		w.Charge(1, Ask{Key: 0, N: 20})
-		w.Take(2, Ask{Key: 0, N: 3})
-		w.Hold(2, Ask{Key: 0, N: 4}, 60*Second)
+		w.Charge(0, Request{Key: 0, N: 5000})
+		w.Charge(1, Request{Key: 0, N: 20})
+		w.Take(2, Request{Key: 0, N: 3})
+		w.Hold(2, Request{Key: 0, N: 4}, 60*Second)
 		if err := w.Run(Second); err != nil {
 			t.Fatal(err)
 		}
@@ -36,11 +36,11 @@ func TestChargesUnderFaults(t *testing.T) {
 		o.Limits[1] = Limit{Name: "lasting", Events: 200, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, Verbs: true}
 		w := New(o)
 		for i := range 30 {
-			w.After(int64(i)*80*Millisecond, func() { w.Charge(i%o.Nodes, Ask{Limit: i % 2, Key: i / 2 % 2, N: w.between(1, int64(1+i*i))}) })
+			w.After(int64(i)*80*Millisecond, func() { w.Charge(i%o.Nodes, Request{Limit: i % 2, Key: i / 2 % 2, N: w.between(1, int64(1+i*i))}) })
 		}
-		err := w.Torment(3 * Second)
+		err := w.RunWithFaults(3 * Second)
 		if err == nil {
-			err = w.Quiet(10 * Second)
+			err = w.Converge(10 * Second)
 		}
 		if err != nil {
 			t.Error(err)

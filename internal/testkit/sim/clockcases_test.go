@@ -9,7 +9,7 @@ func TestUsageAfterPause(t *testing.T) {
 		for phase := int64(0); phase < Second; phase += 100 * Millisecond {
 			l := Limit{Name: "short", Events: clockBudget, Burst: clockBudget, Per: Second, Keys: 2}
 			w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l}})
-			w.Meet(Millisecond)
+			w.DiscoverAll(Millisecond)
 			_ = w.Run(2*Second + phase)
 			w.exhaust(0, 0, 0)
 			w.nodes[0].suspend(pause)
@@ -31,14 +31,14 @@ func TestHoldKeepsItsAgeAcrossClockJump(t *testing.T) {
 		for per, want := range map[int64]int64{Second: 0, 60 * minute: 6} { // refilled, not refilled
 			w := New(Options{Seed: 1, Nodes: 1, Limits: []Limit{hourly}})
 			_ = w.Run(Second)
-			h := w.Hold(0, Ask{Key: 0, N: 6}, minute)
+			h := w.Hold(0, Request{Key: 0, N: 6}, minute)
 			w.SetWall(0, jump)
 			_ = w.Run(Second)
 			bucket := hourly
 			bucket.Algorithm, bucket.Burst, bucket.Per = TokenBucket, 10, per
 			w.ChangeAll(0, bucket)
 			_ = w.Run(2 * Second)
-			w.Take(0, Ask{Key: 0, N: w.Peek(0, 0, 0)})
+			w.Take(0, Request{Key: 0, N: w.Peek(0, 0, 0)})
 			w.Settle(0, h, 0)
 			if got := w.Peek(0, 0, 0); got != want || w.err != nil {
 				t.Errorf("jump of %d min, 10 per %d s: refunded %d, want %d; error: %v", jump/minute, per/Second, got, want, w.err)

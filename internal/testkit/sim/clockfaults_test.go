@@ -29,7 +29,7 @@ func runClockSeed(seed uint64, trace io.Writer) error {
 	short.Name, short.Per = "short", Second
 	w := New(Options{Seed: seed, Nodes: 1 + int(seed/5%4), Limits: []Limit{long, short}, Trace: trace,
 		Joins: true, Alone: true, Epoch: 1_700_006_400*Second + 65*minute})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	_ = w.Run(3 * Second) // a World keeps its first error
 	for round := range clockRounds {
 		host := w.rand.IntN(len(w.nodes))
@@ -51,7 +51,7 @@ func runClockSeed(seed uint64, trace io.Writer) error {
 
 // exhaust uses up a fresh key and waits for replication.
 func (w *World) exhaust(host, limit, k int) {
-	if !w.Take(host, Ask{Limit: limit, Key: k, N: clockBudget}) {
+	if !w.Take(host, Request{Limit: limit, Key: k, N: clockBudget}) {
 		w.failf("n%d denies fresh key %d", host, k)
 	}
 	_ = w.Run(20 * Millisecond)
@@ -114,7 +114,7 @@ func (w *World) injectClockFault(host, k int) string {
 		_ = w.Run(Second)
 		w.SetWall(host, by)
 		w.nodes[host] = w.startNode(host, -w.now, w.files[host])
-		w.Meet(Millisecond)
+		w.DiscoverAll(Millisecond)
 		_ = w.Run(10 * Millisecond)
 		w.awaitSessions()
 		return fmt.Sprintf("n%d restarted with its clock set by %d s", host, by/Second)
@@ -166,10 +166,10 @@ func TestUsageBeforeJoiningWithWrongClock(t *testing.T) {
 			l.Keys = 100
 			w := New(Options{Seed: 1, Nodes: 3, Ledger: gossip.Config{Settle: 20 * Millisecond},
 				Limits: []Limit{l}, Joins: true, Alone: true, Skews: []int64{0, 0, by}})
-			w.Meet(Millisecond)
+			w.DiscoverAll(Millisecond)
 			keys := 0
 			for ; w.nodes[2].engine.Joining() && keys < l.Keys; keys++ {
-				w.Take(2, Ask{Key: keys, N: clockBudget})
+				w.Take(2, Request{Key: keys, N: clockBudget})
 				_ = w.Run(Millisecond)
 			}
 			_ = w.Run(5 * Second)

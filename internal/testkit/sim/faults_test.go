@@ -7,9 +7,9 @@ import "testing"
 // new one's cursor and lose log records.
 func TestFalseFailureReportAfterRestartLosesNothing(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{{Name: "a", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 1}}})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	takeOne := func() {
-		w.Take(0, Ask{Key: 0, N: 1})
+		w.Take(0, Request{Key: 0, N: 1})
 		_ = w.Run(500 * Millisecond)
 	}
 	takeOne()
@@ -28,7 +28,7 @@ func TestFalseFailureReportAfterRestartLosesNothing(t *testing.T) {
 	takeOne()
 	a.down(old)
 	takeOne()
-	if err := w.Quiet(Second); err != nil {
+	if err := w.Converge(Second); err != nil {
 		t.Error(err)
 	}
 	if got, want := restarted.book.applied[0], a.book.allowed[0]-1; got < want {
@@ -40,7 +40,7 @@ func TestFalseFailureReportAfterRestartLosesNothing(t *testing.T) {
 // The cap on debt must still allow for that origin.
 func TestDeltaFromDeadOriginAppliesInFull(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{perSecond(10, 10)}, Net: Net{Delay: 20 * Millisecond}})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	_ = w.Run(2 * Second)
 	w.Burst(0, 0, 10)
 	_ = w.Run(5 * Millisecond)

@@ -5,7 +5,7 @@ import "testing"
 // clusterWithStateFiles returns three joined nodes with the limit l, at the start of an hour.
 func clusterWithStateFiles(t *testing.T, l Limit) *World {
 	w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1, Files: true})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	w.runUntilReady(t)
 	return w
 }
@@ -23,19 +23,19 @@ func (w *World) restartFromFile(t *testing.T, host int) {
 func TestStateFileUsageCountsOnce(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := clusterWithStateFiles(t, l)
-		w.Take(0, Ask{Key: 0, N: 30})
-		w.Take(2, Ask{Key: 0, N: 20})
+		w.Take(0, Request{Key: 0, N: 30})
+		w.Take(2, Request{Key: 0, N: 20})
 		_ = w.Run(300 * Millisecond)
 		w.nodes[2].saveAtOnce()
-		w.Take(2, Ask{Key: 0, N: 4}) // lost in the crash: neither saved nor replicated
+		w.Take(2, Request{Key: 0, N: 4}) // lost in the crash: neither saved nor replicated
 		w.crash(2)
-		w.Take(0, Ask{Key: 0, N: 7})
+		w.Take(0, Request{Key: 0, N: 7})
 		_ = w.Run(Second)
 		w.restartFromFile(t, 2)
 		if got := w.Peek(2, 0, 0); got != 50 {
 			t.Errorf("algorithm %d: got %d left with a file, want 50", l.Algorithm, got)
 		}
-		w.Take(2, Ask{Key: 0, N: 3})
+		w.Take(2, Request{Key: 0, N: 3})
 		w.runUntilReady(t)
 		if got := w.Peek(2, 0, 0); got != 40 {
 			t.Errorf("algorithm %d: got %d left once the node is ready, want 40", l.Algorithm, got)
@@ -50,13 +50,13 @@ func TestStateFileUsageCountsOnce(t *testing.T) {
 func TestAllNodesRestartFromStateFiles(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := clusterWithStateFiles(t, l)
-		w.Take(0, Ask{Key: 0, N: 30})
+		w.Take(0, Request{Key: 0, N: 30})
 		_ = w.Run(300 * Millisecond)
 		for _, n := range w.nodes {
 			n.saveAtOnce()
 			_ = w.Run(10 * Millisecond)
 		}
-		w.Take(1, Ask{Key: 0, N: 25})
+		w.Take(1, Request{Key: 0, N: 25})
 		_ = w.Run(300 * Millisecond)
 		w.nodes[1].saveAtOnce()
 		for host := range w.nodes {
@@ -77,7 +77,7 @@ func TestAllNodesRestartFromStateFiles(t *testing.T) {
 func TestHoldSettledSinceTheFile(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := clusterWithStateFiles(t, l)
-		h := w.Hold(0, Ask{Key: 0, N: 7}, 100*Millisecond)
+		h := w.Hold(0, Request{Key: 0, N: 7}, 100*Millisecond)
 		w.takeFillerKeys(1)
 		_ = w.Run(300 * Millisecond)
 		w.nodes[2].saveAtOnce()
@@ -99,7 +99,7 @@ func TestHoldSettledSinceTheFile(t *testing.T) {
 func TestStateFileWithDifferentPeriod(t *testing.T) {
 	l := Limit{Name: "a", Events: 20, Per: Second, Keys: 1, Algorithm: SlidingWindow}
 	w := clusterWithStateFiles(t, l)
-	w.Take(2, Ask{Key: 0, N: 5})
+	w.Take(2, Request{Key: 0, N: 5})
 	w.nodes[2].saveAtOnce()
 	l.Per = 200 * Millisecond
 	w.ChangeAll(0, l)

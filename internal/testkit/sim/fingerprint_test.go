@@ -32,7 +32,7 @@ func TestFingerprints(t *testing.T) {
 			o.Ledger.KeepSettled, o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.Severed = 1, 0, 0, false
 		}
 		w := New(o)
-		if err := cmp.Or(w.Torment(2*Second), w.Quiet(10*Second), runClockSeed(seed, digest)); err != nil {
+		if err := cmp.Or(w.RunWithFaults(2*Second), w.Converge(10*Second), runClockSeed(seed, digest)); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}
 		fmt.Printf("seed %d: %d frames, %x\n", seed, frames, digest.Sum(nil)[:8])

@@ -20,9 +20,9 @@ func TestHoldsUnderFaults(t *testing.T) {
 		for i := range 30 {
 			w.After(int64(i)*40*Millisecond, func() { w.randomHold(i%o.Nodes, i%2, i/2%2) })
 		}
-		err := w.Torment(3 * Second)
+		err := w.RunWithFaults(3 * Second)
 		if err == nil {
-			err = w.Quiet(10 * Second)
+			err = w.Converge(10 * Second)
 		}
 		if err != nil {
 			t.Error(err)

@@ -48,7 +48,7 @@ func (w *World) anyJoining() bool {
 // checkConverged runs the world until it is idle, and checks that all counts agree.
 func (w *World) checkConverged(t *testing.T) {
 	t.Helper()
-	if err := w.Quiet(10 * Second); err != nil {
+	if err := w.Converge(10 * Second); err != nil {
 		t.Errorf("%v\nreplay it by: go test ./internal/testkit/sim -run '^%s$'", err, t.Name())
 	}
 }
@@ -70,7 +70,7 @@ func TestJoinUnderLoad(t *testing.T) {
 			o := joiningOptions(seed, 5, rules[2*(seed%5):2*(seed%5)+7]...)
 			o.Ledger.JoinTimeout = 10 * Second // 64 requests on a lossy network can take five seconds
 			w := New(o)
-			w.Meet(100 * Millisecond)
+			w.DiscoverAll(100 * Millisecond)
 			w.runUntilReady(t)
 			w.Drive(Load{PerSecond: 150, Most: 3, Verbs: 0.3}, 3*Second)
 			_ = w.Run(500 * Millisecond)
@@ -100,7 +100,7 @@ func TestAllJoinAtOnce(t *testing.T) {
 		o := joiningCluster(seed, 5, rules[:4]...).opts
 		o.Alone = false
 		w := New(o)
-		w.Meet(400 * Millisecond)
+		w.DiscoverAll(400 * Millisecond)
 		w.Drive(Load{PerSecond: 200, Most: 3}, 2*Second)
 		if err := w.Run(3 * Second); err != nil {
 			t.Error(err)
@@ -130,7 +130,7 @@ func TestInterruptedStateTransfer(t *testing.T) {
 			},
 		} {
 			w := joiningCluster(seed, 4, rules[0], rules[7], rules[11], rules[13])
-			w.Meet(100 * Millisecond)
+			w.DiscoverAll(100 * Millisecond)
 			w.runUntilReady(t)
 			w.Drive(Load{PerSecond: 60, Most: 2}, 4*Second)
 			w.crash(2)
@@ -164,22 +164,22 @@ func TestReadyNodesKnowTheCount(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		for _, early := range []int64{0, 3} {
 			w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true})
-			w.Meet(Millisecond)
+			w.DiscoverAll(Millisecond)
 			w.runUntilReady(t)
-			w.Take(0, Ask{Key: 0, N: 60})
-			w.Take(1, Ask{Key: 0, N: 25})
-			w.Take(2, Ask{Key: 0, N: 10})
+			w.Take(0, Request{Key: 0, N: 60})
+			w.Take(1, Request{Key: 0, N: 25})
+			w.Take(2, Request{Key: 0, N: 10})
 			_ = w.Run(300 * Millisecond)
 			w.crash(2)
 			w.restart(2)
-			if early > 0 && !w.Take(2, Ask{Key: 0, N: early}) {
+			if early > 0 && !w.Take(2, Request{Key: 0, N: early}) {
 				t.Errorf("algorithm %d: a take on the joining node was denied, want it allowed", l.Algorithm)
 			}
 			w.runUntilReady(t)
 			if got := w.Peek(2, 0, 0); got != 5-early {
 				t.Errorf("algorithm %d: got %d left on the node that has just joined, want %d", l.Algorithm, got, 5-early)
 			}
-			if w.Take(2, Ask{Key: 0, N: 6 - early}) || !w.Take(2, Ask{Key: 0, N: 5 - early}) {
+			if w.Take(2, Request{Key: 0, N: 6 - early}) || !w.Take(2, Request{Key: 0, N: 5 - early}) {
 				t.Errorf("algorithm %d: want a take of %d allowed and a larger one denied, got a different decision", l.Algorithm, 5-early)
 			}
 			_ = w.Run(300 * Millisecond)
@@ -209,14 +209,14 @@ func TestDonorsWithDifferentClusterTimes(t *testing.T) {
 		w.duringTransfer(2, func(n *Node) {
 			sawTransfer = true
 			for k := range l.Keys {
-				w.Take(2, Ask{Key: k, N: 1}) // in a window that may have ended on the receiver
+				w.Take(2, Request{Key: k, N: 1}) // in a window that may have ended on the receiver
 			}
 			w.crash(n.donor.host)
 		})
 		if _ = w.Run(2 * Second); !sawTransfer {
 			t.Error("the state transfer finished in one step, want several")
 		}
-		if err := w.Quiet(20 * Second); err != nil {
+		if err := w.Converge(20 * Second); err != nil {
 			t.Error(err)
 		}
 	}
@@ -227,7 +227,7 @@ func TestDonorsWithDifferentClusterTimes(t *testing.T) {
 // even though the first is not the second's donor: its HOLDING frame is lost.
 func TestMergingClustersCountLostUsage(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 4, Limits: rules[:1], Joins: true, Alone: true})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	w.runUntilReady(t)
 	w.Drive(Load{PerSecond: 20}, Second)
 	_ = w.Run(12 * Second) // a node keeps its whole log for its first 10 s
@@ -250,13 +250,13 @@ func TestMergingClustersCountLostUsage(t *testing.T) {
 	}
 	first.up(second, Millisecond)
 	second.up(first, Millisecond)
-	w.Take(3, Ask{Key: 0, N: 1})
+	w.Take(3, Request{Key: 0, N: 1})
 	for number := uint64(0); number == 0; number, _ = first.engine.Ledger().Number(second.id) {
 		if err := w.Run(Millisecond); err != nil || w.now > 30*Second {
 			t.Fatalf("the first node has applied no log record of the second, want one: %v", err)
 		}
 	}
-	if err := w.Quiet(10 * Second); err != nil {
+	if err := w.Converge(10 * Second); err != nil {
 		t.Error(err)
 	}
 	if w.Stats.Lost == 0 {

@@ -7,11 +7,11 @@ func TestJoinTransfersHoldsBansAndRefunds(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		l.Keys, l.Verbs = 2, true
 		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1})
-		w.Meet(Millisecond)
+		w.DiscoverAll(Millisecond)
 		w.runUntilReady(t)
-		first := w.Hold(0, Ask{Key: 0, N: 40}, 3600*Second)
-		second := w.Hold(1, Ask{Key: 0, N: 20}, 3600*Second)
-		w.Take(2, Ask{Key: 0, N: 10})
+		first := w.Hold(0, Request{Key: 0, N: 40}, 3600*Second)
+		second := w.Hold(1, Request{Key: 0, N: 20}, 3600*Second)
+		w.Take(2, Request{Key: 0, N: 10})
 		w.Ban(0, 0, 1, 3600*Second)
 		w.takeFillerKeys(1)
 		_ = w.Run(300 * Millisecond)
@@ -22,8 +22,8 @@ func TestJoinTransfersHoldsBansAndRefunds(t *testing.T) {
 		w.duringTransfer(2, func(*Node) {
 			sawTransfer = true
 			w.Settle(0, second, 5)
-			w.Hold(1, Ask{Key: 0, N: 7}, 3600*Second)
-			w.Return(0, Ask{Key: 0, N: 3})
+			w.Hold(1, Request{Key: 0, N: 7}, 3600*Second)
+			w.Return(0, Request{Key: 0, N: 3})
 		})
 		_ = w.Run(3 * Second)
 		if !sawTransfer {
@@ -35,7 +35,7 @@ func TestJoinTransfersHoldsBansAndRefunds(t *testing.T) {
 				t.Errorf("algorithm %d: got %d left of a banned key, want 0", l.Algorithm, got)
 			}
 		}
-		if err := w.Quiet(10 * Second); err != nil {
+		if err := w.Converge(10 * Second); err != nil {
 			t.Errorf("algorithm %d: %v", l.Algorithm, err)
 		}
 	}
@@ -55,7 +55,7 @@ func TestJoinKeepsUsageOfUndefinedLimit(t *testing.T) {
 		w.crash(1)
 		w.restart(1) // only its donor defines the limit
 		w.runUntilReady(t)
-		w.Take(0, Ask{Key: 0, N: 5})
+		w.Take(0, Request{Key: 0, N: 5})
 		_ = w.Run(300 * Millisecond)
 		w.Define(1, 0)
 		w.checkRemaining(t, l, "defined later", 1, 55)
@@ -89,12 +89,12 @@ func TestJoinKeepsUsageOfUnparsableLimit(t *testing.T) {
 // twoNodesWithUsage returns two nodes, of which the first has taken 40 events of l.
 func twoNodesWithUsage(t *testing.T, l Limit) *World {
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	w.runUntilReady(t)
-	w.Take(0, Ask{Key: 0, N: 30})
+	w.Take(0, Request{Key: 0, N: 30})
 	w.takeFillerKeys(0)
 	_ = w.Run(300 * Millisecond)
-	w.Take(0, Ask{Key: 0, N: 10})
+	w.Take(0, Request{Key: 0, N: 10})
 	_ = w.Run(300 * Millisecond)
 	return w
 }
@@ -113,6 +113,6 @@ var fillerLimit = Limit{Name: "others", Events: 100, Per: 3600 * Second, Burst: 
 // takeFillerKeys takes one event of each key of fillerLimit.
 func (w *World) takeFillerKeys(host int) {
 	for k := range fillerLimit.Keys {
-		w.Take(host, Ask{Limit: 1, Key: k, N: 1})
+		w.Take(host, Request{Limit: 1, Key: k, N: 1})
 	}
 }

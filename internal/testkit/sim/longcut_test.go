@@ -33,7 +33,7 @@ func TestLongPartition(t *testing.T) {
 				Settle: 200 * Millisecond, Grace: 500 * Millisecond,
 			},
 		})
-		w.Meet(50 * Millisecond)
+		w.DiscoverAll(50 * Millisecond)
 		_ = w.Run(Second)
 		w.Drive(Load{PerSecond: 200}, 10*Second)
 		w.After(2*Second, func() { w.sever(2) })
@@ -51,7 +51,7 @@ func TestLongPartition(t *testing.T) {
 				t.Errorf("seed %d: %v keeps a backlog for %d peers, want %d", seed, n, kept, want)
 			}
 		}
-		if err := w.Quiet(10 * Second); err != nil {
+		if err := w.Converge(10 * Second); err != nil {
 			t.Error(err)
 		}
 		if w.Stats.Lost > 0 {

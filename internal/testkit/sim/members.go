@@ -6,8 +6,8 @@ import (
 	"github.com/stint-go/stint/gossip"
 )
 
-// Meet makes all live nodes discover each other, at random times within spread.
-func (w *World) Meet(spread int64) {
+// DiscoverAll makes all live nodes discover each other, at random times within spread.
+func (w *World) DiscoverAll(spread int64) {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
 			if a != b {

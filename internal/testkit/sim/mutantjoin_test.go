@@ -121,7 +121,7 @@ func fileWithoutHolds() Mutant {
 // runLateDiscovery has a node join under load, 300 ms before one of the members discovers it.
 func runLateDiscovery(seed uint64, m Mutant) error {
 	w := joiningCluster(seed, 3, perSecond(1000, 1000))
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	_ = w.Run(2 * Second)
 	w.crash(2)
 	w.nodes[0].down(w.nodes[2])
@@ -135,7 +135,7 @@ func runLateDiscovery(seed uint64, m Mutant) error {
 		w.After(int64(i)*300*Millisecond, func() { n.meet(member); member.meet(n) })
 	}
 	_ = w.Run(Second)
-	return w.Quiet(10 * Second)
+	return w.Converge(10 * Second)
 }
 
 // No usage is lost if one member discovers a joining node later than the other.

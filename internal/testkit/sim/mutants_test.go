@@ -82,7 +82,7 @@ func runBucketsOnly(seed uint64, m Mutant) error {
 	o := Chaos(seed)
 	o.Mutant, o.Limits, o.PPM, o.Joins, o.Files = m, rules[:5], 0, false, false
 	w := New(o)
-	w.Meet(100 * Millisecond)
+	w.DiscoverAll(100 * Millisecond)
 	l := w.randomLoad()
 	l.Verbs = 0
 	w.Drive(l, 2*Second)
@@ -96,7 +96,7 @@ func runBucketsOnly(seed uint64, m Mutant) error {
 	if err := w.Run(2 * Second); err != nil {
 		return err
 	}
-	return w.Quiet(10 * Second)
+	return w.Converge(10 * Second)
 }
 
 // saturation offers five nodes five times their limit.

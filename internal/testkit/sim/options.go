@@ -26,10 +26,10 @@ type Options struct {
 	Files     bool          // nodes write state files, and read them when they start again
 	OldFiles  bool          // those have no provenance or basis, like the files of release 0.1.0
 	Released  []int         // hosts whose nodes never own keys, as in release 0.1.0
-	Overrides int           // number of override changes that Torment makes, in place of changing a limit
-	Severed   bool          // Torment ends with a partition so long that stale deltas are dropped
+	Overrides int           // number of override changes that RunWithFaults makes, in place of changing a limit
+	Severed   bool          // RunWithFaults ends with a partition so long that stale deltas are dropped
 	Lossy     bool          // log records may be lost, provided that they are counted
-	InTouch   bool          // check the overshoot bound in full: constant delay, nothing lost, clocks of one speed
+	Reachable bool          // check the overshoot bound in full: constant delay, nothing lost, clocks of one speed
 	RateOnly  bool          // ignore the overshoot bound, so that the long-run rate can be seen to fail
 	Trace     io.Writer     // receives a line for each event; may be nil
 	Mutant    Mutant

@@ -14,7 +14,7 @@ func TestOverrideSeeds(t *testing.T) {
 		o.Overrides, o.Ledger.MaxMemory = 40, 0 // removals must outlast the run
 		o.Trace = traceOutput()
 		w := New(o)
-		if err := cmp.Or(w.Torment(2*Second), w.Quiet(10*Second), w.checkOverrides()); err != nil {
+		if err := cmp.Or(w.RunWithFaults(2*Second), w.Converge(10*Second), w.checkOverrides()); err != nil {
 			t.Error(err)
 		}
 	}

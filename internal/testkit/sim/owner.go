@@ -234,7 +234,7 @@ func (w *ownerWorld) takeEverywhere(k *key, events int64) (allowed int64) {
 			continue
 		}
 		w.checkCount(n, k)
-		if w.Take(n.host, Ask{k.limit, k.index - w.first[k.limit], events}) {
+		if w.Take(n.host, Request{k.limit, k.index - w.first[k.limit], events}) {
 			if last := w.decider[k.index]; last != nil && last != n {
 				w.handovers++
 			}

@@ -1,9 +1,9 @@
 package sim
 
-// Torment runs the world for the duration last, with random traffic and faults of every kind.
+// RunWithFaults runs the world for the duration last, with random traffic and faults of every kind.
 // Crashed nodes restart.
-func (w *World) Torment(last int64) error {
-	w.Meet(100 * Millisecond)
+func (w *World) RunWithFaults(last int64) error {
+	w.DiscoverAll(100 * Millisecond)
 	l := w.randomLoad()
 	if w.opts.Ledger.PartitionMemory > 0 {
 		l.Verbs = 0 // holds and bans must be remembered for longer than a frame can be delayed or duplicated

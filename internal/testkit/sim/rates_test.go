@@ -74,8 +74,8 @@ func TestRates(t *testing.T) {
 
 // run runs the workload on five nodes with the given one-way delay, and checks the long-run rate.
 func (r rateCase) run(seed uint64, delay int64, mutant Mutant) (*World, error) {
-	w := New(Options{Seed: seed, Limits: []Limit{r.limit}, Net: Net{Delay: delay}, InTouch: true, RateOnly: r.rateOnly, Mutant: mutant})
-	w.Meet(Millisecond)
+	w := New(Options{Seed: seed, Limits: []Limit{r.limit}, Net: Net{Delay: delay}, Reachable: true, RateOnly: r.rateOnly, Mutant: mutant})
+	w.DiscoverAll(Millisecond)
 	if err := w.Run(2 * Second); err != nil {
 		return w, err
 	}

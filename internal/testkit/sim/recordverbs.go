@@ -10,7 +10,7 @@ import (
 )
 
 // Hold holds events of a key at a node until they are settled or ttl has passed.
-func (w *World) Hold(host int, a Ask, ttl int64) *globalHold {
+func (w *World) Hold(host int, a Request, ttl int64) *globalHold {
 	n, k := w.nodes[host], w.key(a.Limit, a.Key)
 	if n.gone || n.leaving {
 		return nil

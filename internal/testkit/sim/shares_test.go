@@ -12,7 +12,7 @@ import (
 func runOverload(o Options, even bool, prepare func(*World)) (*World, []int64, error) {
 	o.Net.Delay = 250 * Microsecond
 	w := New(o)
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	if err := w.Run(2 * Second); err != nil {
 		return w, nil, err
 	}
@@ -52,7 +52,7 @@ func TestShares(t *testing.T) {
 						continue
 					}
 					t.Run(fmt.Sprintf("rate=%d,nodes=%d,even=%v,ppm=%d", rate, nodes, even, ppm), func(t *testing.T) {
-						o := Options{Nodes: nodes, Limits: []Limit{perSecond(rate, rate)}, PPM: ppm, InTouch: ppm == 0}
+						o := Options{Nodes: nodes, Limits: []Limit{perSecond(rate, rate)}, PPM: ppm, Reachable: ppm == 0}
 						w, allowed, err := runOverload(o, even, func(*World) {})
 						checkShares(t, w, allowed, err)
 						if k := w.keys[0]; 100*max(k.total-k.granted, k.granted-k.total) > k.granted {

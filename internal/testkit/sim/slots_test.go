@@ -102,7 +102,7 @@ func (w *slotWorld) check() {
 // slots must be free.
 func (w *slotWorld) run() error {
 	const duration = 2 * Second
-	w.Meet(100 * Millisecond)
+	w.DiscoverAll(100 * Millisecond)
 	for range 300 {
 		w.After(w.between(0, duration), func() {
 			if n := w.nodes[w.rand.IntN(len(w.nodes))]; !n.gone && !n.leaving {
@@ -116,7 +116,7 @@ func (w *slotWorld) run() error {
 	if w.opts.Files {
 		w.savePeriodically(duration)
 	}
-	if w.Run(2*duration) != nil || w.Quiet(7*Second) != nil {
+	if w.Run(2*duration) != nil || w.Converge(7*Second) != nil {
 		return w.err
 	}
 	w.check()

@@ -48,10 +48,10 @@ func runSeed(seed uint64, trace io.Writer, mutant Mutant) (*World, error) {
 	o := Chaos(seed)
 	o.Trace, o.Mutant = trace, mutant
 	w := New(o)
-	if err := w.Torment(2 * Second); err != nil {
+	if err := w.RunWithFaults(2 * Second); err != nil {
 		return w, err
 	}
-	return w, w.Quiet(10 * Second)
+	return w, w.Converge(10 * Second)
 }
 
 // checkSeed runs a seed's network faults and then its clock faults.

@@ -5,8 +5,8 @@ import (
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-// Ask is a request for N events. Limit and Key are indices.
-type Ask struct {
+// A Request asks for N events. Limit and Key are indices.
+type Request struct {
 	Limit, Key int
 	N          int64
 }
@@ -15,7 +15,7 @@ func (w *World) key(limit, k int) *key { return w.keys[w.first[limit]+k] }
 
 // Take requests events at a node, checks the decision and reports whether it allows them. A node
 // that has stopped or is leaving denies.
-func (w *World) Take(host int, a Ask) bool {
+func (w *World) Take(host int, a Request) bool {
 	n, k := w.nodes[host], w.key(a.Limit, a.Key)
 	if n.gone || n.leaving {
 		return false
@@ -37,7 +37,7 @@ func (w *World) Take(host int, a Ask) bool {
 }
 
 // TakeAll is Take for several keys, all or none.
-func (w *World) TakeAll(host int, asks ...Ask) bool {
+func (w *World) TakeAll(host int, asks ...Request) bool {
 	n := w.nodes[host]
 	if n.gone || n.leaving {
 		return false

@@ -14,7 +14,7 @@ func (w *World) randomOperation(host int) {
 	case kind < 13:
 		w.randomCancel()
 	case kind < 16:
-		w.Return(host, Ask{limit, k, w.between(1, 5)})
+		w.Return(host, Request{limit, k, w.between(1, 5)})
 	case kind < 17:
 		w.Reset(host, limit, k)
 	case kind < 19:
@@ -35,7 +35,7 @@ func (w *World) randomTTL() int64 {
 // amounts.
 func (w *World) randomHold(host, limit, k int) {
 	n, ttl := w.between(1, 8), w.randomTTL()
-	h := w.Hold(host, Ask{limit, k, n}, ttl)
+	h := w.Hold(host, Request{limit, k, n}, ttl)
 	if h == nil {
 		return
 	}

@@ -13,7 +13,7 @@ func limitPerAlgorithm(events int64) (limits []Limit) {
 // threeNodes returns three connected nodes with one limit, at the start of an hour.
 func threeNodes(l Limit) *World {
 	w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}, Epoch: 1_699_999_200 * Second})
-	w.Meet(Millisecond)
+	w.DiscoverAll(Millisecond)
 	_ = w.Run(Second)
 	return w
 }
@@ -36,13 +36,13 @@ func checkAllRemaining(t *testing.T, w *World, what string, want int64) {
 func TestHoldsSettleOrExpire(t *testing.T) {
 	for _, l := range limitPerAlgorithm(200) {
 		w := threeNodes(l)
-		h := w.Hold(0, Ask{Key: 0, N: 100}, 60*Second)
+		h := w.Hold(0, Request{Key: 0, N: 100}, 60*Second)
 		_ = w.Run(200 * Millisecond)
 		checkAllRemaining(t, w, "held", 100)
 		w.Settle(1, h, 37)
 		_ = w.Run(200 * Millisecond)
 		checkAllRemaining(t, w, "settled elsewhere", 163)
-		w.Hold(2, Ask{Key: 0, N: 50}, 3*Second)
+		w.Hold(2, Request{Key: 0, N: 50}, 3*Second)
 		_ = w.Run(200 * Millisecond)
 		w.crash(2)
 		w.restart(2)
@@ -64,17 +64,17 @@ func TestHoldsSettleOrExpire(t *testing.T) {
 func TestCancelRefundsEverywhere(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := threeNodes(l)
-		w.Take(0, Ask{Key: 0, N: 30})
+		w.Take(0, Request{Key: 0, N: 30})
 		first := w.grants[0]
 		_ = w.Run(300 * Millisecond)
-		w.Take(0, Ask{Key: 0, N: 5})
-		w.Take(1, Ask{Key: 0, N: 7})
+		w.Take(0, Request{Key: 0, N: 5})
+		w.Take(1, Request{Key: 0, N: 7})
 		if got := w.Cancel(first); got != 30 {
 			t.Errorf("algorithm %d: got a refund of %d, want 30", l.Algorithm, got)
 		}
 		_ = w.Run(300 * Millisecond)
 		checkAllRemaining(t, w, "cancelled", 88)
-		if got := w.Return(2, Ask{Key: 0, N: 20}); got != 12 {
+		if got := w.Return(2, Request{Key: 0, N: 20}); got != 12 {
 			t.Errorf("algorithm %d: got a refund of %d, want the 12 that were used", l.Algorithm, got)
 		}
 		_ = w.Run(300 * Millisecond)
@@ -87,13 +87,13 @@ func TestCancelRefundsEverywhere(t *testing.T) {
 func TestReturnedTwice(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := threeNodes(l)
-		w.Take(0, Ask{Key: 0, N: 10})
+		w.Take(0, Request{Key: 0, N: 10})
 		_ = w.Run(300 * Millisecond)
-		w.Return(1, Ask{Key: 0, N: 10})
+		w.Return(1, Request{Key: 0, N: 10})
 		w.Reset(2, 0, 0)
 		_ = w.Run(300 * Millisecond)
 		checkAllRemaining(t, w, "refunded twice", 100)
-		w.Take(1, Ask{Key: 0, N: 14})
+		w.Take(1, Request{Key: 0, N: 14})
 		_ = w.Run(300 * Millisecond)
 		want := int64(86)
 		if l.windows() {
@@ -118,7 +118,7 @@ func TestBansAgree(t *testing.T) {
 		w.Ban(0, 0, 0, 600*Second) // node 0 has received the lift
 		_ = w.Run(200 * Millisecond)
 		w.Ban(2, 0, 0, 0)
-		if err := w.Quiet(10 * Second); err != nil {
+		if err := w.Converge(10 * Second); err != nil {
 			t.Error(err)
 		}
 		checkAllRemaining(t, w, "lifted", 100)
@@ -136,7 +136,7 @@ func TestRecordsOfTheDead(t *testing.T) {
 		w := threeNodes(l)
 		w.partition(0, 2, false)
 		w.Ban(0, 0, 0, 3600*Second)
-		w.Hold(0, Ask{Key: 1, N: 40}, 3600*Second)
+		w.Hold(0, Request{Key: 1, N: 40}, 3600*Second)
 		_ = w.Run(200 * Millisecond)
 		end(w)
 		_ = w.Run(4 * Second)
@@ -146,7 +146,7 @@ func TestRecordsOfTheDead(t *testing.T) {
 		if got := w.Peek(2, 0, 1); got != 60 {
 			t.Errorf("%s: got %d left beside a hold of 40, want 60", name, got)
 		}
-		if err := w.Quiet(10 * Second); err != nil {
+		if err := w.Converge(10 * Second); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -27,7 +27,7 @@ func TestClusterTime(t *testing.T) {
 		w := New(o)
 		o.Skews = w.randomSkews(o.Nodes)
 		copy(w.skews, o.Skews)
-		w.Meet(500 * Millisecond)
+		w.DiscoverAll(500 * Millisecond)
 		if err := w.Run(25 * Second); err != nil {
 			t.Error(err)
 		}
@@ -68,7 +68,7 @@ func TestWallClockJumpsOnStandaloneNode(t *testing.T) {
 				continue // these algorithms do not use the wall clock
 			}
 			w := New(Options{Seed: 1, Nodes: 1, Limits: []Limit{l}, Epoch: 1_699_999_200*Second + 600*Second})
-			w.Take(0, Ask{Key: 0, N: 50})
+			w.Take(0, Request{Key: 0, N: 50})
 			_ = w.Run(Second)
 			w.SetWall(0, jump)
 			_ = w.Run(Second)
@@ -111,7 +111,7 @@ func TestSkewedNodeJoins(t *testing.T) {
 			if got := w.clusterTimeSpread(); got > w.opts.Net.Delay {
 				t.Errorf("%d s: cluster times are %d µs apart, want at most the network delay", skew/Second, got/Microsecond)
 			}
-			w.Take(0, Ask{Key: 0, N: 20})
+			w.Take(0, Request{Key: 0, N: 20})
 			w.Drive(Load{PerSecond: 100, Nodes: []float64{1, 1, 1, 5}}, 2*Second)
 			if err := w.Run(2 * Second); err != nil {
 				t.Error(err)
@@ -119,7 +119,7 @@ func TestSkewedNodeJoins(t *testing.T) {
 			if got := w.keys[0].total; got < 50 || got > 54 {
 				t.Errorf("algorithm %d, %d s: got %d allowed, want 50 plus at most 4 of overshoot", l.Algorithm, skew/Second, got)
 			}
-			if err := w.Quiet(10 * Second); err != nil {
+			if err := w.Converge(10 * Second); err != nil {
 				t.Error(err)
 			}
 		}

@@ -56,8 +56,8 @@ func (w *World) sendRequest(l *Load, turn int) {
 	w.TakeAll(host, a, b)
 }
 
-func (w *World) randomRequest(l *Load) Ask {
-	a := Ask{Limit: w.rand.IntN(len(w.opts.Limits)), N: 1}
+func (w *World) randomRequest(l *Load) Request {
+	a := Request{Limit: w.rand.IntN(len(w.opts.Limits)), N: 1}
 	if len(l.Limits) > 0 {
 		a.Limit = l.Limits[w.rand.IntN(len(l.Limits))]
 	}
@@ -92,7 +92,7 @@ func (w *World) pick(shares []float64) int {
 func (w *World) Burst(limit, k, asks int) {
 	for host := range w.nodes {
 		for range asks {
-			w.Take(host, Ask{limit, k, 1})
+			w.Take(host, Request{limit, k, 1})
 		}
 	}
 }

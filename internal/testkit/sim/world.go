@@ -100,9 +100,9 @@ func (w *World) Run(d int64) error {
 	return w.err
 }
 
-// Quiet ends all faults and runs until all usage has been replicated and all nodes agree. It then
+// Converge ends all faults and runs until all usage has been replicated and all nodes agree. It then
 // checks the invariants of an idle cluster.
-func (w *World) Quiet(atMost int64) error {
+func (w *World) Converge(atMost int64) error {
 	w.heal()
 	const step = 50 * Millisecond
 	replicated := false
