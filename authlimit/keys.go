@@ -20,7 +20,7 @@ const wrongKeyTTL = 5 * time.Minute
 //
 // A rate in [Options.Limit] keeps its own algorithm, by default a token bucket. Parallel wrong keys beyond that rate
 // prolong the lockout up to the rate's period, so a guesser gets about one large burst per period. Under
-// [stint.SlidingWindow], the lockout can last for two periods.
+// [stint.SlidingWindow], the lockout can last for two periods. During a partition, it can last for a few.
 //
 // Do not use it for a secret that a person has chosen. Attempts never wait for each other, so parallel guesses
 // can exceed the limit, and a short secret could be recovered from the digest of a wrong key.
