@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/stint-go/stint v0.0.0-20270101100059-94691601c12b
+	github.com/stint-go/stint v0.0.0-20270101163257-6563c2528013
 )
 
 require (
