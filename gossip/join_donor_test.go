@@ -86,7 +86,7 @@ func (n *node) donors() (donors []uint64) {
 // retainedNumbers returns the sequence numbers from which each origin retains its log for the joining node.
 func (n *node) retainedNumbers() (numbers []originSeq) {
 	for _, origin := range n.origins() {
-		numbers = append(numbers, originSeq{origin, seqNum{seqKnown, n.sources[origin].retainedFrom}, 0})
+		numbers = append(numbers, originSeq{origin: origin, seqNum: seqNum{seqKnown, n.sources[origin].retainedFrom}})
 	}
 	return numbers
 }
@@ -152,9 +152,9 @@ func TestInvalidChunkFromDonorThatLeft(t *testing.T) {
 	w.runUntilChunks(n, 8, func() {})
 	donor := n.donorOf(all)
 	s := n.sources[donor.id]
-	h := header{kindChunk, donor.id, n.id, s.session, s.nonce}
+	h := header{kind: kindChunk, origin: donor.id, peer: n.id, session: s.session, nonce: s.nonce}
 	for _, frame := range [][]byte{
-		encodeFrame(header{kindGoodbye, donor.id, n.id, 0, 0}, nil),
+		encodeFrame(header{kind: kindGoodbye, origin: donor.id, peer: n.id}, nil),
 		encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, []byte{0xc0}),
 	} {
 		_ = n.Receive(w.now, donor.id, frame)
@@ -191,7 +191,7 @@ func TestInvalidResponseChangesTheDonor(t *testing.T) {
 		donor := n.donorOf(all)
 		w.intercept(sentBy(donor, kindChunk))
 		s, chunksBefore := n.sources[donor.id], len(n.chunks)
-		h := header{kindChunk, donor.id, n.id, s.session, s.nonce}
+		h := header{kind: kindChunk, origin: donor.id, peer: n.id, session: s.session, nonce: s.nonce}
 		var err error
 		for i := 0; i < 100 && err == nil; i++ {
 			err = n.Receive(w.now, donor.id, response(n, h))

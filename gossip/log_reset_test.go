@@ -10,7 +10,7 @@ func TestResetsRoundTripAcrossBodies(t *testing.T) {
 	for i := range uint64(20) {
 		s.resets.add(&Reset{
 			Limit: 1, Hash: i, Start: -4, Per: 5, N: 3, At: 6, Expires: 7,
-			seq: 8, applied: []logPosition{{9, 10}, {11, 12}}, unacked: []segmentUsage{{13, 14}},
+			seq: 8, applied: []logPosition{{Origin: 9, Number: 10}, {Origin: 11, Number: 12}}, unacked: []segmentUsage{{from: 13, events: 14}},
 		})
 	}
 	var got []*Reset

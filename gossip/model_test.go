@@ -8,6 +8,9 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// A false death is a running node that a peer declares dead. The oracle is the test's own account of what each
+// node has logged and applied.
+
 // faultProfile sets the faults and the configuration of a random run.
 type faultProfile struct {
 	name           string
@@ -17,12 +20,18 @@ type faultProfile struct {
 }
 
 var faultProfiles = []faultProfile{
-	{"no frame loss", 0, false, func(*Config) {}},
-	{"frame loss", 20, false, func(*Config) {}},
-	{"frame loss without repair", 20, false, func(c *Config) { c.Repairs = false }},
-	{"small frames", 10, false, func(c *Config) { c.MaxFrame, c.Window = 150, 4 }},
-	{"short partition memory", 10, true, func(c *Config) { c.PartitionMemory, c.Timeout = 2000*ms, 500*ms }},
-	{"small log and register", 10, true, func(c *Config) { c.MaxBytes, c.MaxFrame, c.PartitionMemory, c.MaxRecords = 6000, 150, 5000*ms, 12 }},
+	{name: "no frame loss", lossPercent: 0, mayLoseRecords: false, config: func(*Config) {}},
+	{name: "frame loss", lossPercent: 20, mayLoseRecords: false, config: func(*Config) {}},
+	{name: "frame loss without repair", lossPercent: 20, mayLoseRecords: false, config: func(c *Config) { c.Repairs = false }},
+	{name: "small frames", lossPercent: 10, mayLoseRecords: false, config: func(c *Config) { c.MaxFrame, c.Window = 150, 4 }},
+	{
+		name: "short partition memory", lossPercent: 10, mayLoseRecords: true,
+		config: func(c *Config) { c.PartitionMemory, c.Timeout = 2000*ms, 500*ms },
+	},
+	{
+		name: "small log and register", lossPercent: 10, mayLoseRecords: true,
+		config: func(c *Config) { c.MaxBytes, c.MaxFrame, c.PartitionMemory, c.MaxRecords = 6000, 150, 5000*ms, 12 },
+	},
 }
 
 // Every log record is applied exactly once or counted as lost, despite lost, duplicated, reordered and
@@ -68,7 +77,7 @@ func (r *randomRun) play() (lost uint64) {
 	}
 	r.healNetwork()
 	r.checkDelivery()
-	r.checkRecordsConverge()
+	r.checkRecordsConverge() // holds and bans
 	for _, n := range r.nodes() {
 		lost += n.Lost() - n.lostAtStart
 	}

@@ -2,6 +2,8 @@ package gossip
 
 import "testing"
 
+// A Record is the replicated state of one hold or ban, not a log record.
+
 // NewerThan is a strict order. In particular, a duplicate of a cleared hold changes nothing.
 func TestRecordNewerThanIsStrict(t *testing.T) {
 	var ascending []Record

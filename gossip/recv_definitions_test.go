@@ -5,6 +5,9 @@ import (
 	"testing"
 )
 
+// START ends a session's handshake, after HELLO and WELCOME: in it the origin says where its batches resume,
+// and sends definitions, holds, bans and overrides, in several parts if they exceed a frame.
+
 // Every START carries the newest version of each definition, in several parts if necessary.
 func TestDefinitionsFollowEachStart(t *testing.T) {
 	small := func(c *Config) { c.MaxFrame = 100 }
@@ -50,13 +53,13 @@ func TestDefinitionsFollowEachStart(t *testing.T) {
 func TestLateStartKeepsNewerDefinitions(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.addNode("a"), w.addNode("b")
-	a.define(Definition{1, "api", "10/s"})
+	a.define(Definition{ID: 1, Name: "api", Text: "10/s"})
 	w.connectAll()
 	w.deliverAll(w.intercept(sentBy(a, kindHello)))
 	w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
 	start := w.intercept(sentBy(a, kindStart))
 	w.deliverAll(start)
-	a.define(Definition{1, "api", "20/s"})
+	a.define(Definition{ID: 1, Name: "api", Text: "20/s"})
 	w.runUntilIdle()
 	w.deliverAll(start)
 	if got := b.defs[len(b.defs)-1].Text; got != "20/s" {

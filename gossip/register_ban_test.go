@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// A Record is the replicated state of one hold or ban, not a log record.
+
 // What happens to a received ban depends on whether its version is a time (timed), whether it is too old to
 // accept (outlived), and what the register and the archive have.
 func TestBanFactsStep(t *testing.T) {
@@ -101,10 +103,10 @@ func TestAutomaticBans(t *testing.T) {
 		hash, version uint64 // version is 0 if the ban is refused
 		onlyAutomatic bool
 	}{
-		{1, MinTimedVersion + banWall>>16, true},
-		{2, banWall + 1, false},
-		{3, 0, false},
-		{1, MinTimedVersion + banWall>>16 + 1, true},
+		{hash: 1, version: MinTimedVersion + banWall>>16, onlyAutomatic: true},
+		{hash: 2, version: banWall + 1, onlyAutomatic: false},
+		{hash: 3, version: 0, onlyAutomatic: false},
+		{hash: 1, version: MinTimedVersion + banWall>>16 + 1, onlyAutomatic: true},
 	} {
 		r := ban(c.hash)
 		accepted := g.PutAutomaticBan(0, banWall, r)
@@ -147,12 +149,12 @@ func TestArchiveForgetsTheBansThatEndedFirst(t *testing.T) {
 		ended         int64
 		want          []uint64
 	}{
-		{"first", 1, banWall, 1, []uint64{1, 9}},
-		{"second", 2, banWall, 2, []uint64{1, 2, 9}},
-		{"newer version of the first", 1, banWall + 1, 5, []uint64{1, 2, 9}},
-		{"older version of the first", 1, banWall - 1, 0, []uint64{1, 2, 9}},
-		{"third", 3, banWall, 3, []uint64{1, 2, 3, 9}},
-		{"one too many", 4, banWall, 4, []uint64{1, 3, 4, 9}},
+		{name: "first", hash: 1, version: banWall, ended: 1, want: []uint64{1, 9}},
+		{name: "second", hash: 2, version: banWall, ended: 2, want: []uint64{1, 2, 9}},
+		{name: "newer version of the first", hash: 1, version: banWall + 1, ended: 5, want: []uint64{1, 2, 9}},
+		{name: "older version of the first", hash: 1, version: banWall - 1, want: []uint64{1, 2, 9}},
+		{name: "third", hash: 3, version: banWall, ended: 3, want: []uint64{1, 2, 3, 9}},
+		{name: "one too many", hash: 4, version: banWall, ended: 4, want: []uint64{1, 3, 4, 9}},
 	} {
 		g.Restore(banNow, Record{Kind: RecordBan, Hash: step.hash, Version: step.version, Until: step.ended, Label: "key"})
 		if got := banHashes(g); !slices.Equal(got, step.want) {

@@ -2,6 +2,8 @@ package gossip
 
 import "testing"
 
+// A Record is the replicated state of one hold or ban, not a log record.
+
 // newTrio returns three nodes with all sessions established.
 func newTrio(t *testing.T) (w *world, a, b, c *node) {
 	w = newWorld(t)
@@ -17,7 +19,7 @@ func newTrio(t *testing.T) (w *world, a, b, c *node) {
 func TestRecordsOfTheDead(t *testing.T) {
 	w, a, b, c := newTrio(t)
 	a.put(a.newHold(1, 90_000*ms))
-	a.put(a.newBan(7, true, 90_000*ms))
+	a.put(a.newBan(7, banned, 90_000*ms))
 	a.tick()
 	for _, p := range w.intercept(sentBy(a, kindBatch)) {
 		if p.to == b {
@@ -46,7 +48,7 @@ func TestRecordsOfTheDead(t *testing.T) {
 func TestLateRecordsOfADeadPeerAreRelayed(t *testing.T) {
 	w, a, b, c := newTrio(t)
 	for i := range uint64(5) {
-		a.put(a.newBan(i, true, 90_000*ms))
+		a.put(a.newBan(i, banned, 90_000*ms))
 	}
 	a.tick()
 	last := w.intercept(func(p packet) bool { return sentBy(a, kindBatch)(p) && p.to == b })
@@ -65,10 +67,10 @@ func TestLateRecordsOfADeadPeerAreRelayed(t *testing.T) {
 // replaced it with its own version.
 func TestOldRecordsOfADeadPeerAreNotRelayed(t *testing.T) {
 	w, a, b, _ := newTrio(t)
-	a.put(a.newBan(1, true, 1))
-	a.put(a.newBan(2, true, 90_000_000*ms))
+	a.put(a.newBan(1, banned, 1))
+	a.put(a.newBan(2, banned, 90_000_000*ms))
 	w.runUntilIdle()
-	b.put(b.newBan(2, false, 90_000_000*ms))
+	b.put(b.newBan(2, unbanned, 90_000_000*ms))
 	w.advanceClock(b.cfg.PartitionMemory + 10*ms)
 	head := b.Head()
 	if b.markDead(a); b.Head() != head {

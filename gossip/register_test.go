@@ -8,12 +8,14 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// A Record is the replicated state of one hold or ban, not a log record.
+
 // After a record's life ends, a node accepts it from peers for exactly PartitionMemory, and remembers it for
 // twice as long.
 func TestRecordsAreForgotten(t *testing.T) {
 	w := newWorld(t)
 	a := w.addNode("a")
-	r := a.newBan(1, true, 5000*ms)
+	r := a.newBan(1, banned, 5000*ms)
 	a.put(r)
 	w.advanceClock(5000*ms + 2*a.cfg.PartitionMemory)
 	if a.tick(); len(a.Records(RecordBan)) != 1 {
@@ -64,10 +66,10 @@ func TestForgottenRecordsDoNotReturn(t *testing.T) {
 func TestShortenedBanIsRemembered(t *testing.T) {
 	w, a, b := newPair(t)
 	hour := int64(3600_000 * ms)
-	a.put(a.newBan(1, true, hour))
+	a.put(a.newBan(1, banned, hour))
 	w.runUntilIdle()
 	a.closeStream(b)
-	a.put(a.newBan(1, true, 1*ms))
+	a.put(a.newBan(1, banned, 1*ms))
 	w.advanceClock(3 * a.cfg.PartitionMemory)
 	a.tick()
 	a.openStream(b)
@@ -82,10 +84,10 @@ func TestShortenedBanIsRemembered(t *testing.T) {
 // ago for START to carry it, the node logs that version again to correct the peer.
 func TestOlderVersionThatOutlives(t *testing.T) {
 	w, a, b := newPair(t)
-	a.put(a.newBan(2, true, 1)) // so that a's next version is above b's
-	a.put(a.newBan(1, true, 1))
+	a.put(a.newBan(2, banned, 1)) // so that a's next version is above b's
+	a.put(a.newBan(1, banned, 1))
 	a.closeStream(b)
-	b.put(b.newBan(1, true, 3600_000*ms))
+	b.put(b.newBan(1, banned, 3600_000*ms))
 	w.advanceClock(a.cfg.PartitionMemory + 10*ms)
 	a.openStream(b)
 	b.openStream(a)
@@ -102,10 +104,10 @@ func TestOlderVersionThatOutlives(t *testing.T) {
 // the same version from a peer does not extend its life.
 func TestNewerVersionInheritsTheLongerLife(t *testing.T) {
 	w, a, b := newPair(t)
-	a.put(a.newBan(2, true, 1))
-	a.put(a.newBan(1, true, 1))
+	a.put(a.newBan(2, banned, 1))
+	a.put(a.newBan(1, banned, 1))
 	a.closeStream(b)
-	b.put(b.newBan(1, true, 3600_000*ms))
+	b.put(b.newBan(1, banned, 3600_000*ms))
 	w.advanceClock(10 * ms)
 	head := a.Head()
 	a.openStream(b)
@@ -149,7 +151,7 @@ func TestVersionsKeepIncreasing(t *testing.T) {
 	w := newWorld(t)
 	a := w.addNode("a")
 	version := func() uint64 {
-		r := a.newBan(1, true, 1000*ms)
+		r := a.newBan(1, banned, 1000*ms)
 		if !a.put(r) {
 			return 0
 		}
@@ -169,7 +171,7 @@ func TestVersionsKeepIncreasing(t *testing.T) {
 		t.Errorf("after the first was forgotten: got version %d, want 3", got)
 	}
 	restore := func(hash, v uint64) {
-		r := a.newBan(hash, true, 1000*ms)
+		r := a.newBan(hash, banned, 1000*ms)
 		r.Version = v
 		a.Restore(w.now, r)
 	}
@@ -193,16 +195,16 @@ func TestVersionsKeepIncreasing(t *testing.T) {
 func TestRecordBound(t *testing.T) {
 	w, a, b := newPair(t, func(c *Config) { c.MaxRecords = 3 })
 	for i := range uint64(5) {
-		if got := a.put(a.newBan(i, true, 1000*ms)); got != (i < 3) {
+		if got := a.put(a.newBan(i, banned, 1000*ms)); got != (i < 3) {
 			t.Errorf("ban %d: got accepted %v, want %v", i, got, i < 3)
 		}
 	}
 	head := a.Head()
-	if head != 3 || !a.put(a.newBan(0, false, 1000*ms)) {
+	if head != 3 || !a.put(a.newBan(0, unbanned, 1000*ms)) {
 		t.Errorf("got %d log records, want 3 and a change to a known ban accepted", head)
 	}
-	b.put(b.newBan(7, true, 1000*ms))
-	b.put(b.newBan(8, true, 90_000_000*ms))
+	b.put(b.newBan(7, banned, 1000*ms))
+	b.put(b.newBan(8, banned, 90_000_000*ms))
 	w.advanceClock(10 * ms)
 	w.runUntilIdle()
 	if len(b.Records(RecordBan)) != 3 || b.RecordsDropped() != 2 || len(b.notes) != 1 {
@@ -212,7 +214,7 @@ func TestRecordBound(t *testing.T) {
 		t.Errorf("got applied number %d of %d, lost %d; want the whole log and no loss", n, a.Head(), b.Lost())
 	}
 	w.advanceClock(1010*ms + 2*a.cfg.PartitionMemory)
-	if !b.put(b.newBan(9, true, 1000*ms)) || len(b.Records(RecordBan)) != 2 {
+	if !b.put(b.newBan(9, banned, 1000*ms)) || len(b.Records(RecordBan)) != 2 {
 		t.Errorf("got %d records, want 2, including the new ban, after the others were forgotten", len(b.Records(RecordBan)))
 	}
 }

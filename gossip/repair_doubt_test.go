@@ -2,6 +2,9 @@ package gossip
 
 import "testing"
 
+// A doubt is a node's note that its count of a key may be wrong, here because it applied an update late. Of
+// two copies that include the same updates, repair prefers the one with less doubt.
+
 // A key that received a late update stays in doubt until it is copied from a peer without that doubt. Peers
 // with the same doubt are copied at most maxDoubtCopies times.
 func TestDoubtOutlastsEquallyLatePeers(t *testing.T) {

@@ -110,7 +110,7 @@ func TestFullLogDropsCursorsInOrder(t *testing.T) {
 	a.markDead(c)
 	var order []string
 	for range 3000 { // fresh keys until the bound has been met a few times
-		a.append([]Entry{{1, w.rand.Uint64(), 1, w.now, 0}})
+		a.append([]Entry{{Limit: 1, Hash: w.rand.Uint64(), N: 1, Start: w.now}})
 		w.advanceClock(10 * ms)
 		w.runUntilIdle()
 		if _, bytes := a.Size(); bytes > maxBytes {
@@ -152,7 +152,7 @@ func TestCursorDroppedDuringASession(t *testing.T) {
 	a.tick()
 	batch := w.interceptAll()
 	for i := range 100 {
-		a.append([]Entry{{1, uint64(i), 1, w.now, 0}})
+		a.append([]Entry{{Limit: 1, Hash: uint64(i), N: 1, Start: w.now}})
 	}
 	if len(a.redials) == 0 {
 		t.Fatal("setup: got no redial, want a full log to cause one")

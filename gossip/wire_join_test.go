@@ -68,10 +68,13 @@ func joinSamples() [][]byte {
 	of := func(kind uint8) header { h := h; h.kind = kind; return h }
 	body := rowBody()
 	return [][]byte{
-		encodeFrame(of(kindHolding), &holding{3, 5}),
-		encodeFrame(of(kindWant), &want{1, 63, 2, true, []uint64{1, 1 << 63}}),
-		encodeChunk(of(kindChunk), &chunk{1, 0, Chunks, 0, 1, 5, 4, []originSeq{{1, seqNum{seqKnown, 3}, 0}, {9, seqNum{seqKnown, 1}, 1 << 40}}, 7}, body),
-		encodeFrame(of(kindRefused), &refused{1, true, []uint64{3}, 5}),
+		encodeFrame(of(kindHolding), &holding{From: 3, Sent: 5}),
+		encodeFrame(of(kindWant), &want{Request: 1, Chunk: 63, Have: 2, Again: true, Holders: []uint64{1, 1 << 63}}),
+		encodeChunk(of(kindChunk), &chunk{Request: 1, From: 0, To: Chunks, Part: 0, Parts: 1, Sent: 5, SnapshotAt: 4, Numbers: []originSeq{
+			{origin: 1, seqNum: seqNum{seqKnown, 3}},
+			{origin: 9, seqNum: seqNum{seqKnown, 1}, silent: 1 << 40},
+		}, Wall: 7}, body),
+		encodeFrame(of(kindRefused), &refused{Request: 1, Joining: true, Missing: []uint64{3}, Sent: 5}),
 		body,
 	}
 }
@@ -82,7 +85,7 @@ func rowBody() []byte {
 	for i, r := range someRecords()[:2] {
 		holds = append(holds, Held{*r, int64(i) - 1})
 	}
-	return encodeRows(4, []Definition{{1, "api", "10/s"}}, someRows(30), holds, 1<<20)[0]
+	return encodeRows(4, []Definition{{ID: 1, Name: "api", Text: "10/s"}}, someRows(30), holds, 1<<20)[0]
 }
 
 // A state transfer's frame or body is an error if it is truncated at any byte.
@@ -106,7 +109,7 @@ func TestTruncatedJoinFramesAreRejected(t *testing.T) {
 
 // A CHUNK or WANT whose chunks or parts are out of range is an error.
 func TestInvalidJoinFramesAreRejected(t *testing.T) {
-	h := header{kindChunk, 1, 2, 1, 1}
+	h := header{kind: kindChunk, origin: 1, peer: 2, session: 1, nonce: 1}
 	body := []byte{0x94, 0x90, 0x90, 0x90, 0xc4, 0}
 	for name, m := range map[string]chunk{
 		"empty range":       {From: 3, To: 3, Parts: 1},
