@@ -7,6 +7,9 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// A mark is a Row that holds the time or window in which a take counted, so that a refund or delta can name
+// it.
+
 // cluster is a few tables that replicate their usage to each other, late and out of order.
 type cluster struct {
 	tables   []*Table
@@ -64,7 +67,7 @@ func TestTablesAgree(t *testing.T) {
 		rnd := c.rnd
 		defs := []Def{fixed(30, 10*second), sliding(40, 15*second), fixed(1000, 60*second)}
 		for i := range 3 {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			tab.SetWall(1_700_000_000*second + int64(i)*second/4) // clocks differ a little
 			var limits []*Limit
 			for j, d := range defs {
@@ -127,7 +130,7 @@ func (c *cluster) checkConverged(t *testing.T, seed uint64) {
 	t.Helper()
 	for range c.tables {
 		for i, tab := range c.tables {
-			tab.Drain(false, func(l *Limit, hash uint64, r Row) {
+			tab.Drain(allDeltas, func(l *Limit, hash uint64, r Row) {
 				for j := range c.limits[i] {
 					if c.limits[i][j] == l {
 						c.send(i, j, hash, r)

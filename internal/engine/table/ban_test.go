@@ -12,12 +12,12 @@ import (
 func TestBan(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		for _, present := range []bool{false, true} {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, d)
 			if present {
-				tab.Take(l, 7, 0, 1)
+				tab.Take(l, testKey, 0, 1)
 			}
-			if err := tab.Ban(l, 7, 0, 5*second); err != nil {
+			if err := tab.Ban(l, testKey, 0, 5*second); err != nil {
 				t.Fatal(err)
 			}
 			left := int64(10)
@@ -30,29 +30,29 @@ func TestBan(t *testing.T) {
 					t.Errorf("%s: %s: got %+v, want a denial with RetryAfter %d", name, what, r, retry)
 				}
 			}
-			wantDenied("take", tab.Take(l, 7, second, 1), 4*second)
-			wantDenied("take of 0", tab.Take(l, 7, second, 0), 4*second)
-			wantDenied("hold", tab.Hold(l, 7, second, 1), 4*second)
-			wantDenied("too many", tab.Take(l, 7, second, 11), bucket.Never)
-			if _, ok := tab.Borrow(l, 7, second, 1); ok {
+			wantDenied("take", tab.Take(l, testKey, second, 1), 4*second)
+			wantDenied("take of 0", tab.Take(l, testKey, second, 0), 4*second)
+			wantDenied("hold", tab.Hold(l, testKey, second, 1), 4*second)
+			wantDenied("too many", tab.Take(l, testKey, second, 11), bucket.Never)
+			if _, ok := tab.Borrow(l, testKey, second, 1); ok {
 				t.Errorf("%s: Borrow succeeded, want a denial", name)
 			}
 			into := make([]Result, 2)
-			if tab.TakeAll([]Ask{{l, 8, 1}, {l, 7, 1}}, second, into) {
+			if tab.TakeAll([]Ask{{Limit: l, Hash: 8, N: 1}, {Limit: l, Hash: 7, N: 1}}, second, into) {
 				t.Errorf("%s: TakeAll was allowed, want a denial", name)
 			}
 			wantDenied("TakeAll", into[1], 4*second)
 			if got := tab.Peek(l, 8, second, 0); !into[0].OK || got.Remaining != 10 {
 				t.Errorf("%s: the other key: %+v, then %+v, want OK, then 10 remaining", name, into[0], got)
 			}
-			wantDenied("peek", tab.Peek(l, 7, 5*second-1, 1), 1)
-			if got := tab.Take(l, 7, 5*second, 1); !got.OK || d.Kind != Bucket && got.Remaining != left-1 {
+			wantDenied("peek", tab.Peek(l, testKey, 5*second-1, 1), 1)
+			if got := tab.Take(l, testKey, 5*second, 1); !got.OK || d.Kind != Bucket && got.Remaining != left-1 {
 				t.Errorf("%s: after the ban: got %+v, want %d left", name, got, left-1)
 			}
 			if got := tab.Stats().Bans; got != 0 {
 				t.Errorf("%s: %d bans, want none", name, got)
 			}
-			if i := tab.shards[0].find(7, l.index); tab.shards[0].entries[i].flags&banned != 0 {
+			if i := tab.shards[0].find(testKey, l.index); tab.shards[0].entries[i].flags&banned != 0 {
 				t.Errorf("%s: the entry still has the banned flag, want it cleared", name)
 			}
 			checkInvariants(t, tab)
@@ -64,18 +64,18 @@ func TestBan(t *testing.T) {
 func TestUnban(t *testing.T) {
 	tab := New(Config{})
 	l, other := define(t, tab, "x", tokenBucket(1, second, 10)), define(t, tab, "y", tokenBucket(1, second, 10))
-	tab.Ban(l, 7, 0, hour)
-	tab.Ban(l, 7, 0, 2*hour) // replaces the first
-	if got := tab.Take(l, 7, 0, 1).RetryAfter; got != 2*hour {
+	tab.Ban(l, testKey, 0, hour)
+	tab.Ban(l, testKey, 0, 2*hour) // replaces the first
+	if got := tab.Take(l, testKey, 0, 1).RetryAfter; got != 2*hour {
 		t.Errorf("wait for %d, want two hours", got)
 	}
-	if got := tab.Take(other, 7, 0, 1); !got.OK {
+	if got := tab.Take(other, testKey, 0, 1); !got.OK {
 		t.Errorf("the same hash of another limit: got %+v, want OK", got)
 	}
-	tab.Ban(other, 7, 0, 0) // was not banned
+	tab.Ban(other, testKey, 0, 0) // was not banned
 	tab.Ban(l, 8, 0, 0)
-	tab.Ban(l, 7, hour, hour)
-	if got := tab.Take(l, 7, hour, 1); !got.OK || tab.Stats().Bans != 0 {
+	tab.Ban(l, testKey, hour, hour)
+	if got := tab.Take(l, testKey, hour, 1); !got.OK || tab.Stats().Bans != 0 {
 		t.Errorf("lifted: %+v, %d bans, want OK and no bans", got, tab.Stats().Bans)
 	}
 	checkInvariants(t, tab)
@@ -106,7 +106,7 @@ func TestBansAreBounded(t *testing.T) {
 	}
 	tab := New(Config{})
 	for name, k := range map[string]Kind{"a": Unlimited, "b": Blocked} {
-		if err := tab.Ban(define(t, tab, name, Def{Kind: k}), 7, 0, hour); !errors.Is(err, ErrNoKeys) {
+		if err := tab.Ban(define(t, tab, name, Def{Kind: k}), testKey, 0, hour); !errors.Is(err, ErrNoKeys) {
 			t.Errorf("%v: got %v, want ErrNoKeys", k, err)
 		}
 	}
@@ -139,7 +139,7 @@ func TestBanNeedsNoEntry(t *testing.T) {
 	if got := tab.Stats().Overflowed; got != 0 {
 		t.Errorf("%d takes went to the overflow entry, want none", got)
 	}
-	tab.Charge(l, 1000, 2*minute, Row{3, 2 * minute, 0}, 0) // a ban does not stop remote deltas
+	tab.Charge(l, 1000, 2*minute, Row{N: 3, Start: 2 * minute}, 0) // a ban does not stop remote deltas
 	if got := tab.Peek(l, 1000, hour, 0); !got.OK {
 		t.Errorf("after the ban: got %+v, want OK", got)
 	}
@@ -151,13 +151,13 @@ func TestBanAppliesToAnEntryCreatedLater(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{})
 		l := define(t, tab, name, d)
-		tab.Ban(l, 7, 0, minute)
-		tab.Charge(l, 7, second, Row{N: 3, Start: second}, 0)
-		if got := tab.Take(l, 7, second, 1); got.OK || got.RetryAfter != 59*second {
+		tab.Ban(l, testKey, 0, minute)
+		tab.Charge(l, testKey, second, Row{N: 3, Start: second}, 0)
+		if got := tab.Take(l, testKey, second, 1); got.OK || got.RetryAfter != 59*second {
 			t.Errorf("%s: got %+v, want to wait for 59 s", name, got)
 		}
-		tab.Ban(l, 7, second, 0)
-		if got := tab.Take(l, 7, second, 1); !got.OK || got.Remaining != 6 {
+		tab.Ban(l, testKey, second, 0)
+		if got := tab.Take(l, testKey, second, 1); !got.OK || got.Remaining != 6 {
 			t.Errorf("%s, lifted: got %+v, want 6 left", name, got)
 		}
 		checkInvariants(t, tab)

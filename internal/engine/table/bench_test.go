@@ -87,7 +87,7 @@ var (
 
 // hotKeyTakes returns a function that makes n takes of one key.
 func hotKeyTakes(b *testing.B, d Def) func(n int) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	tab.SetNodes(3)
 	l := define(b, tab, "api", d)
 	key := "user:12345"
@@ -157,7 +157,7 @@ func BenchmarkMillionOverrides(b *testing.B) {
 // the overrides in turn.
 func millionKeyTakes(b *testing.B, d Def, overrides ...Def) func(n int) {
 	const keys = 1_000_000
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	tab.SetNodes(3)
 	tab.SetWall(1_700_000_000 * second)
 	l := define(b, tab, "api", d)
@@ -172,7 +172,7 @@ func millionKeyTakes(b *testing.B, d Def, overrides ...Def) func(n int) {
 		}
 		tab.Take(l, hash(i), int64(time.Since(epoch)), 1)
 	}
-	tab.Drain(false, discardDelta)
+	tab.Drain(allDeltas, discardDelta)
 	flushedAt, rnd := int64(time.Since(epoch)), uint64(1)
 	return func(n int) {
 		for range n {
@@ -181,7 +181,7 @@ func millionKeyTakes(b *testing.B, d Def, overrides ...Def) func(n int) {
 			tab.Take(l, hash(rnd>>32*keys>>32), now, 1)
 			if now-flushedAt > second/10 {
 				flushedAt = now
-				tab.Drain(false, discardDelta)
+				tab.Drain(allDeltas, discardDelta)
 			}
 		}
 	}
@@ -203,7 +203,7 @@ func BenchmarkInsert(b *testing.B) {
 
 // BenchmarkFlood takes only from new keys, in a full table.
 func BenchmarkFlood(b *testing.B) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(b, tab, "api", tokenBucket(1000, hour, 1000))
 	i, flushedAt := uint64(0), int64(0)
 	flood := func(n int) {
@@ -213,7 +213,7 @@ func BenchmarkFlood(b *testing.B) {
 			tab.Take(l, i*0x9e3779b97f4a7c15, now, 1)
 			if now-flushedAt > second/10 {
 				flushedAt = now
-				tab.Drain(false, discardDelta)
+				tab.Drain(allDeltas, discardDelta)
 			}
 		}
 	}
@@ -223,12 +223,12 @@ func BenchmarkFlood(b *testing.B) {
 
 // BenchmarkTakeAll takes from two limits at once.
 func BenchmarkTakeAll(b *testing.B) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	user, route := define(b, tab, "user", tokenBucket(1e9, second, 1e6)), define(b, tab, "route", tokenBucket(1e9, second, 1e6))
 	into := make([]Result, 2)
 	versusXTimeRate(b, func(n int) {
 		for range n {
-			asks := [...]Ask{{user, user.Hash("user:12345"), 1}, {route, route.Hash("GET /"), 1}}
+			asks := [...]Ask{{Limit: user, Hash: user.Hash("user:12345"), N: 1}, {Limit: route, Hash: route.Hash("GET /"), N: 1}}
 			tab.TakeAll(asks[:], int64(time.Since(epoch)), into)
 		}
 	}, func(n int) { allowCalls(allowingLimiter)(2 * n) })
@@ -243,7 +243,7 @@ func BenchmarkTakeAllOfThree(b *testing.B) {
 		"mixed":   {tokenBucket(1e9, second, 1e9), sliding(1e12, minute), day},
 	} {
 		b.Run(name, func(b *testing.B) {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			tab.SetWall(1_700_000_000 * second)
 			var l [3]*Limit
 			for i, d := range defs {
@@ -252,7 +252,11 @@ func BenchmarkTakeAllOfThree(b *testing.B) {
 			key, into := "user:12345", make([]Result, 3)
 			reportRatio(b, "×take", func(n int) {
 				for range n {
-					asks := [...]Ask{{l[0], l[0].Hash(key), 1}, {l[1], l[1].Hash(key), 1}, {l[2], l[2].Hash(key), 1}}
+					asks := [...]Ask{
+						{Limit: l[0], Hash: l[0].Hash(key), N: 1},
+						{Limit: l[1], Hash: l[1].Hash(key), N: 1},
+						{Limit: l[2], Hash: l[2].Hash(key), N: 1},
+					}
 					tab.TakeAll(asks[:], int64(time.Since(epoch)), into)
 				}
 			}, func(n int) {
@@ -266,7 +270,7 @@ func BenchmarkTakeAllOfThree(b *testing.B) {
 
 // BenchmarkCharge repeatedly applies a peer's deltas for ten thousand keys.
 func BenchmarkCharge(b *testing.B) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(b, tab, "api", tokenBucket(1000, second, 1000))
 	debt := l.Def().Bucket.Debt(10)
 	i := uint64(0)

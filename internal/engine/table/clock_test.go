@@ -6,26 +6,28 @@ import "testing"
 func TestStalledCaller(t *testing.T) {
 	const now = 100*hour + second/4
 	ops := map[string]func(tab *Table, l *Limit, at int64){
-		"Take":      func(tab *Table, l *Limit, at int64) { tab.Take(l, 7, at, 1) },
-		"TakeN":     func(tab *Table, l *Limit, at int64) { tab.Take(l, 7, at, 2) },
-		"TakeAll":   func(tab *Table, l *Limit, at int64) { tab.TakeAll([]Ask{{l, 7, 1}}, at, make([]Result, 1)) },
-		"TakeBelow": func(tab *Table, l *Limit, at int64) { tab.TakeBelow(l, 7, at, 1, 100) },
-		"Peek":      func(tab *Table, l *Limit, at int64) { tab.Peek(l, 7, at, 1) },
-		"Hold":      func(tab *Table, l *Limit, at int64) { tab.Hold(l, 7, at, 1) },
-		"Spend":     func(tab *Table, l *Limit, at int64) { tab.Spend(l, 7, at, 1, true) },
-		"Borrow":    func(tab *Table, l *Limit, at int64) { tab.Borrow(l, 7, at, 1) },
-		"Refund":    func(tab *Table, l *Limit, at int64) { tab.Refund(l, 7, at, 1, tab.Mark(l, now)) },
-		"Reset":     func(tab *Table, l *Limit, at int64) { tab.Reset(l, 7, at) },
-		"Charge":    func(tab *Table, l *Limit, at int64) { tab.Charge(l, 7, at, Row{N: 1, Start: now}, second) },
+		"Take":  func(tab *Table, l *Limit, at int64) { tab.Take(l, testKey, at, 1) },
+		"TakeN": func(tab *Table, l *Limit, at int64) { tab.Take(l, testKey, at, 2) },
+		"TakeAll": func(tab *Table, l *Limit, at int64) {
+			tab.TakeAll([]Ask{{Limit: l, Hash: testKey, N: 1}}, at, make([]Result, 1))
+		},
+		"TakeBelow": func(tab *Table, l *Limit, at int64) { tab.TakeBelow(l, testKey, at, 1, 100) },
+		"Peek":      func(tab *Table, l *Limit, at int64) { tab.Peek(l, testKey, at, 1) },
+		"Hold":      func(tab *Table, l *Limit, at int64) { tab.Hold(l, testKey, at, 1) },
+		"Spend":     func(tab *Table, l *Limit, at int64) { tab.Spend(l, testKey, at, 1, true) },
+		"Borrow":    func(tab *Table, l *Limit, at int64) { tab.Borrow(l, testKey, at, 1) },
+		"Refund":    func(tab *Table, l *Limit, at int64) { tab.Refund(l, testKey, at, 1, tab.Mark(l, now)) },
+		"Reset":     func(tab *Table, l *Limit, at int64) { tab.Reset(l, testKey, at) },
+		"Charge":    func(tab *Table, l *Limit, at int64) { tab.Charge(l, testKey, at, Row{N: 1, Start: now}, second) },
 	}
 	for kind, d := range allAlgorithms(10, second) {
 		for name, op := range ops {
 			after := func(used, stall int64) Result {
 				tab := New(Config{MaxKeys: 10})
 				l := define(t, tab, kind, d)
-				tab.Take(l, 7, now, used)
+				tab.Take(l, testKey, now, used)
 				op(tab, l, now-stall)
-				return tab.Peek(l, 7, now, 1)
+				return tab.Peek(l, testKey, now, 1)
 			}
 			for _, used := range []int64{5, 10} {
 				for _, stall := range []int64{second / 2, 3 * second / 2, 9 * hour} {
@@ -43,17 +45,17 @@ func TestStepWall(t *testing.T) {
 	const day, start = 24 * hour, 2401 * hour
 	for kind, d := range allAlgorithms(10, day) {
 		for _, by := range []int64{-72 * hour, -8 * hour, -11 * second, 11 * second, 30 * hour, 72 * hour} {
-			tab := New(Config{MaxKeys: 10, Record: true})
+			tab := New(Config{MaxKeys: 10, Record: keepDeltas})
 			l := define(t, tab, kind, d)
 			tab.SetWall(start)
-			tab.Take(l, 7, 0, 6)
+			tab.Take(l, testKey, 0, 6)
 			tab.StepWall(0, start+by)
 			unsent := int64(0)
-			tab.Drain(false, func(_ *Limit, _ uint64, r Row) { unsent += r.N })
-			if got := tab.Peek(l, 7, 0, 0).Remaining; got != 4 || unsent != 6 {
+			tab.Drain(allDeltas, func(_ *Limit, _ uint64, r Row) { unsent += r.N })
+			if got := tab.Peek(l, testKey, 0, 0).Remaining; got != 4 || unsent != 6 {
 				t.Errorf("%s, step of %d s: %d left and %d unsent, want 4 and 6", kind, by/second, got, unsent)
 			}
-			if got := tab.Peek(l, 7, 3*day, 0).Remaining; got != 10 {
+			if got := tab.Peek(l, testKey, 3*day, 0).Remaining; got != 10 {
 				t.Errorf("%s, step of %d s: %d left three days later, want 10", kind, by/second, got)
 			}
 		}
@@ -65,19 +67,19 @@ func TestStepWall(t *testing.T) {
 func TestCarry(t *testing.T) {
 	const day, start = 24 * hour, 2424*hour - hour/2
 	for name, c := range map[string]struct{ now, by, left int64 }{
-		"into the next day":       {0, 2 * hour, 4},
-		"back by three days":      {0, -3 * day, 4},
-		"tiny, over midnight":     {hour/2 - second, day/minStepsPerWindow - 1, 10},
-		"not tiny, over midnight": {hour/2 - second, day / minStepsPerWindow, 4},
+		"into the next day":       {now: 0, by: 2 * hour, left: 4},
+		"back by three days":      {now: 0, by: -3 * day, left: 4},
+		"tiny, over midnight":     {now: hour/2 - second, by: day/minStepsPerWindow - 1, left: 10},
+		"not tiny, over midnight": {now: hour/2 - second, by: day / minStepsPerWindow, left: 4},
 	} {
 		tab := New(Config{MaxKeys: 10})
 		l := define(t, tab, "x", fixed(10, day))
 		tab.SetWall(start - day)
-		tab.Take(l, 7, 0, 9)
+		tab.Take(l, testKey, 0, 9)
 		tab.SetWall(start)
-		tab.Take(l, 7, 0, 6)
+		tab.Take(l, testKey, 0, 6)
 		tab.StepWall(c.now, start+c.by)
-		if got := tab.Peek(l, 7, c.now, 0).Remaining; got != c.left {
+		if got := tab.Peek(l, testKey, c.now, 0).Remaining; got != c.left {
 			t.Errorf("%s: %d left, want %d", name, got, c.left)
 		}
 	}
@@ -92,11 +94,11 @@ func TestRealign(t *testing.T) {
 		n, at int64
 		moved bool
 	}{
-		{1, to + MinStep, false},
-		{1, to + MinStep + 1, true},
-		{-1, to + MinStep + 1, false},
-		{1, from - MinStep, false},
-		{-1, from - MinStep - 1, true},
+		{n: 1, at: to + MinStep, moved: false},
+		{n: 1, at: to + MinStep + 1, moved: true},
+		{n: -1, at: to + MinStep + 1, moved: false},
+		{n: 1, at: from - MinStep, moved: false},
+		{n: -1, at: from - MinStep - 1, moved: true},
 	} {
 		r := Row{c.n, from, to - from}
 		want := r

@@ -14,6 +14,15 @@ const (
 	hour   = 3600 * second
 )
 
+// testKey is the hash of the key in tests that need only one.
+const testKey = 7
+
+// keepDeltas is the value of Config.Record with which a table keeps its deltas until they are flushed.
+const keepDeltas = true
+
+// Values of the argument urgentOnly of a flush.
+const urgentDeltas, allDeltas = true, false
+
 // tokenBucket returns a shared token bucket that refills events every per nanoseconds.
 func tokenBucket(events, per, burst int64) Def {
 	return Def{Kind: Bucket, Bucket: bucket.New(events, per, burst), Shared: true}
@@ -82,7 +91,7 @@ type delta struct {
 // index the sums have N = 0, like a result of Mark.
 func flushByKey(tab *Table) map[limitKey]map[Row]int64 {
 	all := map[limitKey]map[Row]int64{}
-	tab.Drain(false, func(l *Limit, hash uint64, r Row) {
+	tab.Drain(allDeltas, func(l *Limit, hash uint64, r Row) {
 		at := all[limitKey{l, hash}]
 		if at == nil {
 			at = map[Row]int64{}

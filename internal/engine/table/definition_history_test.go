@@ -15,13 +15,19 @@ func TestInherit(t *testing.T) {
 		force  bool
 		want   []Change
 	}{
-		"empty":            {nil, true, ours},
-		"shorter":          {[]Change{at(fastRate, 1)}, false, ours},
-		"shorter, forced":  {[]Change{at(fastRate, 1)}, true, []Change{at(fastRate, 1)}},
-		"as long, earlier": {[]Change{at(planRate, 0), at(fastRate, 9)}, false, []Change{at(planRate, 0), at(fastRate, 9)}},
-		"as long, equal":   {[]Change{at(planRate, 0), at(fastRate, 10)}, false, ours},
-		"one behind":       {[]Change{at(planRate, 0), at(slowRate, 5)}, false, []Change{at(planRate, 0), at(slowRate, 5), at(fastRate, 10)}},
-		"behind and later": {[]Change{at(planRate, 0), at(slowRate, 15)}, false, []Change{at(planRate, 0), at(slowRate, 15), at(fastRate, 15)}},
+		"empty":            {theirs: nil, force: true, want: ours},
+		"shorter":          {theirs: []Change{at(fastRate, 1)}, force: false, want: ours},
+		"shorter, forced":  {theirs: []Change{at(fastRate, 1)}, force: true, want: []Change{at(fastRate, 1)}},
+		"as long, earlier": {theirs: []Change{at(planRate, 0), at(fastRate, 9)}, force: false, want: []Change{at(planRate, 0), at(fastRate, 9)}},
+		"as long, equal":   {theirs: []Change{at(planRate, 0), at(fastRate, 10)}, force: false, want: ours},
+		"one behind": {
+			theirs: []Change{at(planRate, 0), at(slowRate, 5)}, force: false,
+			want: []Change{at(planRate, 0), at(slowRate, 5), at(fastRate, 10)},
+		},
+		"behind and later": {
+			theirs: []Change{at(planRate, 0), at(slowRate, 15)}, force: false,
+			want: []Change{at(planRate, 0), at(slowRate, 15), at(fastRate, 15)},
+		},
 	} {
 		k := newOneKey(t, slowRate)
 		k.at(10).setBase(fastRate)
@@ -92,15 +98,15 @@ func TestSetLastChange(t *testing.T) {
 		under  Def
 		last   Change
 	}{
-		"counting":                  {counting, plan, true, 10, slowRate, plan},
-		"ended, forgotten there":    {ended, Change{}, false, 10, slowRate, Change{}},
-		"kept, no entry":            {blockedUnused, plan, true, 0, planRate, plan},
-		"kept, limit blocked":       {limitBlocked, plan, true, 10, planRate, plan},
-		"kept, limit redefined":     {redefined, plan, true, 6, planRate, plan},
-		"limit blocked, idle there": {limitBlocked, plan, false, 10, slowRate, plan},
-		"blocked, idle there":       {blocked, plan, false, 10, planRate, plan},
-		"blocked, no prev there":    {blocked, Change{}, false, 10, slowRate, Change{slowRate, 0}},
-		"detached":                  {detached, plan, false, 10, slowRate, plan},
+		"counting":                  {setup: counting, change: plan, kept: true, used: 10, under: slowRate, last: plan},
+		"ended, forgotten there":    {setup: ended, change: Change{}, used: 10, under: slowRate, last: Change{}},
+		"kept, no entry":            {setup: blockedUnused, change: plan, kept: true, under: planRate, last: plan},
+		"kept, limit blocked":       {setup: limitBlocked, change: plan, kept: true, used: 10, under: planRate, last: plan},
+		"kept, limit redefined":     {setup: redefined, change: plan, kept: true, used: 6, under: planRate, last: plan},
+		"limit blocked, idle there": {setup: limitBlocked, change: plan, used: 10, under: slowRate, last: plan},
+		"blocked, idle there":       {setup: blocked, change: plan, used: 10, under: planRate, last: plan},
+		"blocked, no prev there":    {setup: blocked, change: Change{}, used: 10, under: slowRate, last: Change{slowRate, 0}},
+		"detached":                  {setup: detached, change: plan, used: 10, under: slowRate, last: plan},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newOneKey(t, slowRate)
@@ -159,7 +165,7 @@ func TestSetLastChangeKeepsDeltasOfAnUndefinedLimit(t *testing.T) {
 
 func TestAdoptedPlanIsReplicatedOnlyIfShared(t *testing.T) {
 	for shared, want := range map[bool]int{true: 1, false: 0} {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		plan, pause := planRate, blocking
 		plan.Shared, pause.Shared = shared, shared
 		l := define(t, tab, "x", pause)

@@ -20,7 +20,7 @@ func TestOverridesPreserveUsage(t *testing.T) {
 	}
 	for seed := range testkit.Seeds(t, 200) {
 		rnd, now := rand.New(rand.NewPCG(seed, 1)), second
-		tab := New(Config{Record: true, MaxKeys: 100, Now: func() int64 { return now }})
+		tab := New(Config{Record: keepDeltas, MaxKeys: 100, Now: func() int64 { return now }})
 		l := learn(t, tab, ID("x"), Def{})
 		var used, unsent, until [keys]int64 // by key; until is when the override expires
 		var overrides [keys]Def
@@ -71,7 +71,7 @@ func TestOverridesPreserveUsage(t *testing.T) {
 				}
 			}
 		}
-		if tab.Drain(false, flush); unsent != [keys]int64{} {
+		if tab.Drain(allDeltas, flush); unsent != [keys]int64{} {
 			t.Fatalf("seed %d: unsent events by key after a flush: got %v, want none", seed, unsent)
 		}
 		checkInvariants(t, tab)
@@ -134,7 +134,7 @@ func TestBanOutranksOverride(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, now := range []int64{0, second} {
-		got := [3]bool{tab.Take(l, 1, now, 1).OK, tab.Peek(l, 1, now, 1).OK, tab.TakeAll([]Ask{{l, 1, 1}}, now, make([]Result, 1))}
+		got := [3]bool{tab.Take(l, 1, now, 1).OK, tab.Peek(l, 1, now, 1).OK, tab.TakeAll([]Ask{{Limit: l, Hash: 1, N: 1}}, now, make([]Result, 1))}
 		if ok := now > 0; got != [3]bool{ok, ok, ok} {
 			t.Errorf("at %d: Take, Peek and TakeAll report %v, want all %v", now, got, ok)
 		}

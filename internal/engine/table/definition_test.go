@@ -81,29 +81,29 @@ func TestDefineRejectsAnIDCollision(t *testing.T) {
 
 // A redefinition takes effect on the next take, and preserves usage.
 func TestChange(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
-	tab.Take(l, 7, 0, 6)
+	tab.Take(l, testKey, 0, 6)
 	for _, c := range []struct {
 		def  Def
 		n    int64
 		want Result
 	}{
-		{tokenBucket(10, 20*second, 10), 0, Result{true, 4, 0, 12 * second}}, // slower
-		{tokenBucket(10, 10*second, 20), 0, Result{true, 14, 0, 6 * second}}, // a larger burst
-		{tokenBucket(10, 10*second, 5), 1, Result{false, 0, second, 5 * second}},
-		{tokenBucket(10, 10*second, 5), 0, Result{true, 0, 0, 5 * second}}, // empty, without debt
-		{Def{Kind: Blocked}, 1, Result{false, 0, 1<<63 - 1, 0}},
-		{Def{Kind: Unlimited}, 5, Result{true, 1<<63 - 1, 0, 0}},
-		{tokenBucket(10, 10*second, 10), 1, Result{true, 4, 0, 6 * second}},
+		{tokenBucket(10, 20*second, 10), 0, Result{OK: true, Remaining: 4, ResetAfter: 12 * second}}, // slower
+		{tokenBucket(10, 10*second, 20), 0, Result{OK: true, Remaining: 14, ResetAfter: 6 * second}}, // a larger burst
+		{tokenBucket(10, 10*second, 5), 1, Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 5 * second}},
+		{tokenBucket(10, 10*second, 5), 0, Result{OK: true, Remaining: 0, ResetAfter: 5 * second}}, // empty, without debt
+		{Def{Kind: Blocked}, 1, Result{OK: false, Remaining: 0, RetryAfter: 1<<63 - 1}},
+		{Def{Kind: Unlimited}, 5, Result{OK: true, Remaining: 1<<63 - 1}},
+		{tokenBucket(10, 10*second, 10), 1, Result{OK: true, Remaining: 4, ResetAfter: 6 * second}},
 	} {
 		define(t, tab, "x", c.def)
-		if got := tab.Take(l, 7, 0, c.n); got != c.want {
+		if got := tab.Take(l, testKey, 0, c.n); got != c.want {
 			t.Errorf("%v: got %+v, want %+v", c.def, got, c.want)
 		}
 	}
 	// all usage is flushed, whatever the definition was
-	all, _, _ := flushDeltas(tab, false)
+	all, _, _ := flushDeltas(tab, allDeltas)
 	if len(all) != 1 || all[0].n != 7 || all[0].start != 0 {
 		t.Errorf("flushed %v, want 7 events from 0", all)
 	}
@@ -113,13 +113,13 @@ func TestChange(t *testing.T) {
 // An unsent delta is still flushed after its limit becomes Unlimited. Only then is the entry
 // removed.
 func TestUnsentOutlivesADefinition(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
-	tab.Take(l, 7, 5*second, 6)
+	tab.Take(l, testKey, 5*second, 6)
 	define(t, tab, "x", Def{Kind: Unlimited})
 	tab.Sweep(hour, 1<<20, nil)
-	all, _, _ := flushDeltas(tab, false)
-	if len(all) != 1 || all[0] != (delta{l, 7, 6, 5 * second}) {
+	all, _, _ := flushDeltas(tab, allDeltas)
+	if len(all) != 1 || all[0] != (delta{limit: l, hash: testKey, n: 6, start: 5 * second}) {
 		t.Errorf("flushed %v, want 6 events from 5 s", all)
 	}
 	tab.Sweep(hour, 1<<20, nil)
@@ -132,14 +132,14 @@ func TestUnsentOutlivesADefinition(t *testing.T) {
 func TestTooManyChanges(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "x", tokenBucket(1, second, 9))
-	tab.Take(l, 7, 0, 4)
+	tab.Take(l, testKey, 0, 4)
 	for i := range maxGeneration {
 		define(t, tab, "x", tokenBucket(1, second, 11-int64(maxGeneration-1-i)%2))
 	}
 	if _, err := tab.Define("x", tokenBucket(1, second, 12)); !errors.Is(err, ErrTooManyChanges) {
 		t.Errorf("change %d: got %v, want %v", maxGeneration+1, err, ErrTooManyChanges)
 	}
-	if got, want := tab.Peek(l, 7, 0, 1), (Result{true, 7, 0, 4 * second}); got != want {
+	if got, want := tab.Peek(l, testKey, 0, 1), (Result{OK: true, Remaining: 7, ResetAfter: 4 * second}); got != want {
 		t.Errorf("then %+v, want %+v", got, want)
 	}
 }
@@ -147,14 +147,14 @@ func TestTooManyChanges(t *testing.T) {
 // While a limit is redefined during concurrent takes, no take sees an entry newer than its own
 // definition, and each event is counted and flushed once.
 func TestChangeWhileTaking(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1, hour, 100_000))
 	var wg sync.WaitGroup
 	var sum [4]int64
 	for i := range sum {
 		wg.Go(func() {
 			for range 5000 {
-				if tab.Take(l, 7, 0, 1).OK {
+				if tab.Take(l, testKey, 0, 1).OK {
 					sum[i]++
 				}
 			}
@@ -164,10 +164,10 @@ func TestChangeWhileTaking(t *testing.T) {
 		define(t, tab, "x", tokenBucket(1, hour+i%2, 100_000))
 	}
 	wg.Wait()
-	if got, want := tab.Peek(l, 7, 0, 0).Remaining, 100_000-(sum[0]+sum[1]+sum[2]+sum[3]); got > want || got < want-200 {
+	if got, want := tab.Peek(l, testKey, 0, 0).Remaining, 100_000-(sum[0]+sum[1]+sum[2]+sum[3]); got > want || got < want-200 {
 		t.Errorf("%d remain, want %d, or a fraction of an event less for each change", got, want)
 	}
-	all, _, _ := flushDeltas(tab, false)
+	all, _, _ := flushDeltas(tab, allDeltas)
 	if len(all) != 1 || all[0].n != 20_000 {
 		t.Errorf("flushed %v, want 20,000 events", all)
 	}

@@ -13,7 +13,7 @@ import (
 func TestBytesPerKey(t *testing.T) {
 	testkit.Sweep(t)
 	before := liveHeapBytes()
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1000, hour, 1000))
 	const from, to = 500_000, 1_000_000
 	checkBytesPerKey := func(what string) {
@@ -37,7 +37,7 @@ func TestBytesPerKey(t *testing.T) {
 	}
 
 	// Refunds make half of the keys idle, a quarter at a time.
-	tab.Drain(false, func(*Limit, uint64, Row) {})
+	tab.Drain(allDeltas, func(*Limit, uint64, Row) {})
 	for part := range 2 {
 		for i := part * to / 4; i < (part+1)*to/4; i++ {
 			charge(tab, l, keyHash(i), 0, -1, 0, 0)
@@ -64,12 +64,12 @@ func TestBytes(t *testing.T) {
 		keys int
 		n    int64
 	}{
-		"none":    {tokenBucket(1000, hour, 1000), 0, 0},
-		"buckets": {tokenBucket(1000, hour, 1000), 100_000, 1},
-		"logs":    {slidingLog(1000, hour), 3000, 1},
+		"none":    {d: tokenBucket(1000, hour, 1000), keys: 0, n: 0},
+		"buckets": {d: tokenBucket(1000, hour, 1000), keys: 100_000, n: 1},
+		"logs":    {d: slidingLog(1000, hour), keys: 3000, n: 1},
 	} {
 		before := liveHeapBytes()
-		tab := New(Config{Record: true, MaxKeys: 500_000})
+		tab := New(Config{Record: keepDeltas, MaxKeys: 500_000})
 		l := define(t, tab, "x", c.d)
 		for i := range c.keys {
 			tab.Take(l, keyHash(i), int64(i), c.n)

@@ -22,7 +22,7 @@ func TestExactTotals(t *testing.T) {
 func testExactTotals(t *testing.T, d Def) {
 	const burst, keys, takers, each = 500, 8, 4, 3000
 	var pokes atomic.Int64
-	tab := New(Config{Record: true, MaxKeys: 2000, Poke: func() { pokes.Add(1) }})
+	tab := New(Config{Record: keepDeltas, MaxKeys: 2000, Poke: func() { pokes.Add(1) }})
 	tab.SetNodes(3)
 	l := define(t, tab, "x", d)
 	other := define(t, tab, "other", tokenBucket(1, second, 5))
@@ -48,7 +48,7 @@ func testExactTotals(t *testing.T, d Def) {
 						got[a].Add(1)
 					}
 				case 1: // keys in any order must not deadlock
-					if tab.TakeAll([]Ask{{l, hashes[a], 1}, {l, hashes[b], 1}}, 0, into) {
+					if tab.TakeAll([]Ask{{Limit: l, Hash: hashes[a], N: 1}, {Limit: l, Hash: hashes[b], N: 1}}, 0, into) {
 						got[a].Add(1)
 						got[b].Add(1)
 					}
@@ -87,7 +87,7 @@ func testExactTotals(t *testing.T, d Def) {
 		k := define(t, tab, "mixed", mixed[names[i%len(names)]])
 		for j := range uint64(5) {
 			tab.Take(k, j*0x9e3779b97f4a7c15, 0, 1)
-			tab.Charge(k, j*0x9e3779b97f4a7c15, 0, Row{-1, 0, hour}, 0)
+			tab.Charge(k, j*0x9e3779b97f4a7c15, 0, Row{N: -1, Per: hour}, 0)
 		}
 	})
 	background(func() {
@@ -111,7 +111,7 @@ func testExactTotals(t *testing.T, d Def) {
 	work.Wait()
 	close(stop)
 	wg.Wait()
-	tab.Drain(false, emit)
+	tab.Drain(allDeltas, emit)
 
 	sum := int64(0)
 	for i := range hashes {
@@ -132,7 +132,7 @@ func testExactTotals(t *testing.T, d Def) {
 // Concurrent takes of new keys fill a table to exactly MaxKeys, and leave its counters correct.
 func TestFullTableUnderTakers(t *testing.T) {
 	testkit.Long(t)
-	tab := New(Config{MaxKeys: 1000, Record: true})
+	tab := New(Config{MaxKeys: 1000, Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(10, second, 10))
 	var wg sync.WaitGroup
 	for i := range 4 {
@@ -141,7 +141,7 @@ func TestFullTableUnderTakers(t *testing.T) {
 			for j := range 6000 {
 				key := func(k int) uint64 { return l.Hash(string(rune(i*20000 + j*3 + k))) }
 				tab.Take(l, key(0), int64(j), 1)
-				tab.TakeAll([]Ask{{l, key(1), 1}, {l, key(2), 2}, {l, key(0), 1}}, int64(j), into)
+				tab.TakeAll([]Ask{{Limit: l, Hash: key(1), N: 1}, {Limit: l, Hash: key(2), N: 2}, {Limit: l, Hash: key(0), N: 1}}, int64(j), into)
 				if j%100 == 0 {
 					tab.Drain(j%200 == 0, func(*Limit, uint64, Row) {})
 					tab.Sweep(int64(j), 1, nil)

@@ -17,17 +17,17 @@ func TestRefundOfALogIsSentByAge(t *testing.T) {
 		flushed bool // the recent take
 		want    map[Row]int64
 	}{
-		"flushed": {hour, true, map[Row]int64{{Start: recent}: -2, {Start: old}: -2}},
-		"unsent":  {hour, false, map[Row]int64{{Start: old}: -2}},
-		"expired": {50 * second, true, map[Row]int64{{Start: recent}: -2}},
+		"flushed": {per: hour, flushed: true, want: map[Row]int64{{Start: recent}: -2, {Start: old}: -2}},
+		"unsent":  {per: hour, flushed: false, want: map[Row]int64{{Start: old}: -2}},
+		"expired": {per: 50 * second, flushed: true, want: map[Row]int64{{Start: recent}: -2}},
 	} {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, "x", slidingLog(10, c.per))
 		tab.Take(l, 1, old, 3)
-		flushDeltas(tab, false)
+		flushDeltas(tab, allDeltas)
 		tab.Take(l, 1, recent, 2)
 		if c.flushed {
-			flushDeltas(tab, false)
+			flushDeltas(tab, allDeltas)
 		}
 		tab.Refund(l, 1, now, 4, Row{Start: recent + second/10})
 		if got := flushByKey(tab)[limitKey{l, 1}]; !maps.Equal(got, c.want) {
@@ -41,14 +41,14 @@ func TestRefundOfALogIsSentByAge(t *testing.T) {
 func TestRefundTime(t *testing.T) {
 	log := logOf(1000, 1, 5000, 1, 5400, 1)
 	for _, c := range []struct{ perSeconds, at, want int64 }{
-		{50, 900, 900},
-		{50, 4499, 1000},
-		{50, 4500, 5000},
-		{49, 4500, 1000},
-		{50, 5200, 5000},
-		{50, 5201, 5400},
-		{50, 9000, 5400},
-		{9, 2000, 2000}, // the earlier event has expired
+		{perSeconds: 50, at: 900, want: 900},
+		{perSeconds: 50, at: 4499, want: 1000},
+		{perSeconds: 50, at: 4500, want: 5000},
+		{perSeconds: 49, at: 4500, want: 1000},
+		{perSeconds: 50, at: 5200, want: 5000},
+		{perSeconds: 50, at: 5201, want: 5400},
+		{perSeconds: 50, at: 9000, want: 5400},
+		{perSeconds: 9, at: 2000, want: 2000}, // the earlier event has expired
 	} {
 		v := newVersion(slidingLog(10, c.perSeconds*second), 0, false)
 		if got := v.refundTime(log, 10*second, c.at*1e6); got != c.want*1e6 {
@@ -75,7 +75,12 @@ func TestOrderOfRefundedLogEvents(t *testing.T) {
 // A refund cancels unsent events if its take is among them, or as far as the flushed events do not
 // cover it. The log has 5 events, of which 2 are unsent since time 10.
 func TestCancelUnsent(t *testing.T) {
-	for _, c := range []struct{ n, takenAt, want int64 }{{1, 10, 1}, {4, 10, 2}, {2, 9, 0}, {4, 9, 1}} {
+	for _, c := range []struct{ n, takenAt, want int64 }{
+		{n: 1, takenAt: 10, want: 1},
+		{n: 4, takenAt: 10, want: 2},
+		{n: 2, takenAt: 9, want: 0},
+		{n: 4, takenAt: 9, want: 1},
+	} {
 		b := logBody{unsent: 2, first: 10}
 		if got := b.cancel(c.n, c.takenAt, 5); got != c.want || b.unsent != 2-got {
 			t.Errorf("%+v: got %d, and %d unsent, want %d and %d", c, got, b.unsent, c.want, 2-c.want)
@@ -91,15 +96,15 @@ func TestRefundOfTwoTakes(t *testing.T) {
 		flushed bool
 		want    map[Row]int64
 	}{
-		"both unsent": {hour, false, map[Row]int64{{Start: 100 * second}: 1}},
-		"short log":   {20 * second, true, map[Row]int64{{Start: 100 * second}: -4}},
+		"both unsent": {per: hour, flushed: false, want: map[Row]int64{{Start: 100 * second}: 1}},
+		"short log":   {per: 20 * second, flushed: true, want: map[Row]int64{{Start: 100 * second}: -4}},
 	} {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, "x", slidingLog(10, c.per))
 		tab.Take(l, 1, 90*second, 3)
 		tab.Take(l, 1, 100*second, 2)
 		if c.flushed {
-			flushDeltas(tab, false)
+			flushDeltas(tab, allDeltas)
 		}
 		tab.Refund(l, 1, 101*second, 4, Row{Start: 100 * second})
 		if got := flushByKey(tab)[limitKey{l, 1}]; !maps.Equal(got, c.want) {

@@ -7,38 +7,41 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
+// A mark is a Row that holds the time or window in which a take counted, so that a refund or delta can name
+// it.
+
 // A refund returns and replicates the requested events, even after other takes, but never more than
 // the key has used.
 func TestRefund(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, d)
 			mark := tab.Mark(l, 100*second)
-			tab.Take(l, 7, 100*second, 4)
-			tab.Take(l, 7, 100*second, 3)
-			tab.Drain(false, discardDelta)
-			if got := tab.Refund(l, 7, 100*second, 4, mark); got != 4 {
+			tab.Take(l, testKey, 100*second, 4)
+			tab.Take(l, testKey, 100*second, 3)
+			tab.Drain(allDeltas, discardDelta)
+			if got := tab.Refund(l, testKey, 100*second, 4, mark); got != 4 {
 				t.Errorf("refunded %d, want 4", got)
 			}
-			if got := tab.Peek(l, 7, 100*second, 0).Remaining; got != 7 {
+			if got := tab.Peek(l, testKey, 100*second, 0).Remaining; got != 7 {
 				t.Errorf("%d remain, want 7", got)
 			}
-			if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{mark: -4}) {
+			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{mark: -4}) {
 				t.Errorf("flushed %v, want a refund of 4 at %v", got, mark)
 			}
-			if got := tab.Refund(l, 7, 100*second, 1000, mark); got != 3 {
+			if got := tab.Refund(l, testKey, 100*second, 1000, mark); got != 3 {
 				t.Errorf("refunded %d of 1000, want the 3 in use", got)
 			}
-			if got := tab.Peek(l, 7, 100*second, 0); got.Remaining != 10 {
+			if got := tab.Peek(l, testKey, 100*second, 0); got.Remaining != 10 {
 				t.Errorf("then %+v, want 10 remaining", got)
 			}
 			for _, n := range []int64{0, -5, 5} {
-				if got := tab.Refund(l, 7, 100*second, n, mark); got != 0 {
+				if got := tab.Refund(l, testKey, 100*second, n, mark); got != 0 {
 					t.Errorf("refunded %d of %d events of an unused key, want 0", got, n)
 				}
 			}
-			if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{mark: -3}) {
+			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{mark: -3}) {
 				t.Errorf("flushed %v, want a refund of 3", got)
 			}
 			checkInvariants(t, tab)
@@ -49,11 +52,11 @@ func TestRefund(t *testing.T) {
 // A take and its refund between two flushes cancel out, so nothing is replicated.
 func TestRefundBeforeDrain(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		mark := tab.Mark(l, 100*second)
-		tab.Take(l, 7, 100*second, 4)
-		tab.Refund(l, 7, 100*second, 4, mark)
+		tab.Take(l, testKey, 100*second, 4)
+		tab.Refund(l, testKey, 100*second, 4, mark)
 		if got := flushByKey(tab); len(got) != 0 {
 			t.Errorf("%s: flushed %v, want nothing", name, got)
 		}
@@ -69,26 +72,38 @@ func TestRefundByMark(t *testing.T) {
 		def     Def
 		refunds []refund // each asks for 4 of the 6 events taken at 105 s
 	}{
-		"bucket": {tokenBucket(10, 10*second, 10), []refund{{105, 4, 8}, {109, 2, 10}, {125, 0, 10}}},
-		"fixed":  {fixed(10, 10*second), []refund{{105, 4, 8}, {109, 4, 8}, {110, 0, 10}}},
+		"bucket": {
+			tokenBucket(10, 10*second, 10),
+			[]refund{{now: 105, refunded: 4, left: 8}, {now: 109, refunded: 2, left: 10}, {now: 125, refunded: 0, left: 10}},
+		},
+		"fixed": {
+			fixed(10, 10*second),
+			[]refund{{now: 105, refunded: 4, left: 8}, {now: 109, refunded: 4, left: 8}, {now: 110, refunded: 0, left: 10}},
+		},
 		// A previous window that counts only in part still gets the whole refund.
-		"sliding": {sliding(10, 10*second), []refund{{105, 4, 8}, {115, 4, 9}, {120, 0, 10}}},
-		"log":     {slidingLog(10, 10*second), []refund{{105, 4, 8}, {114, 4, 8}, {115, 0, 10}}},
+		"sliding": {
+			sliding(10, 10*second),
+			[]refund{{now: 105, refunded: 4, left: 8}, {now: 115, refunded: 4, left: 9}, {now: 120, refunded: 0, left: 10}},
+		},
+		"log": {
+			slidingLog(10, 10*second),
+			[]refund{{now: 105, refunded: 4, left: 8}, {now: 114, refunded: 4, left: 8}, {now: 115, refunded: 0, left: 10}},
+		},
 	} {
 		for _, b := range c.refunds {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, c.def)
-			tab.Take(l, 7, 105*second, 6)
+			tab.Take(l, testKey, 105*second, 6)
 			mark := tab.Mark(l, 105*second)
-			tab.Drain(false, discardDelta)
-			if got := tab.Refund(l, 7, b.now*second, 4, mark); got != b.refunded {
+			tab.Drain(allDeltas, discardDelta)
+			if got := tab.Refund(l, testKey, b.now*second, 4, mark); got != b.refunded {
 				t.Errorf("%s at %d s: refunded %d, want %d", name, b.now, got, b.refunded)
 			}
-			if got := tab.Peek(l, 7, b.now*second, 0).Remaining; got != b.left {
+			if got := tab.Peek(l, testKey, b.now*second, 0).Remaining; got != b.left {
 				t.Errorf("%s at %d s: %d remain, want %d", name, b.now, got, b.left)
 			}
 			sum := int64(0)
-			for _, n := range flushByKey(tab)[limitKey{l, 7}] {
+			for _, n := range flushByKey(tab)[limitKey{l, testKey}] {
 				sum += n
 			}
 			if sum != -b.refunded {
@@ -101,35 +116,35 @@ func TestRefundByMark(t *testing.T) {
 
 // In a log, the refund of takes that were already sent is a delta of its own, dated like those takes.
 func TestRefundOfSentAndUnsent(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", slidingLog(10, 10*second))
-	tab.Take(l, 7, 101*second, 3)
-	tab.Drain(false, discardDelta)
-	tab.Take(l, 7, 105*second, 4)
-	tab.Refund(l, 7, 106*second, 2, Row{Start: 101 * second})
-	tab.Refund(l, 7, 106*second, 1, Row{Start: 105 * second})
+	tab.Take(l, testKey, 101*second, 3)
+	tab.Drain(allDeltas, discardDelta)
+	tab.Take(l, testKey, 105*second, 4)
+	tab.Refund(l, testKey, 106*second, 2, Row{Start: 101 * second})
+	tab.Refund(l, testKey, 106*second, 1, Row{Start: 105 * second})
 	want := map[Row]int64{{Start: 101 * second}: -2, {Start: 105 * second}: 3}
-	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
+	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("flushed %v, want %v", got, want)
 	}
 }
 
 // A take replicates only its own events, also while a refund waits for the usage that it has overtaken.
 func TestRefundBeforeItsTake(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", fixed(10, 10*second))
-	tab.Charge(l, 7, 5*second, Row{-3, 0, 10 * second}, 0)
-	if got := tab.Peek(l, 7, 5*second, 0).Remaining; got != 10 {
+	tab.Charge(l, testKey, 5*second, Row{N: -3, Per: 10 * second}, 0)
+	if got := tab.Peek(l, testKey, 5*second, 0).Remaining; got != 10 {
 		t.Errorf("%d remain, want 10", got)
 	}
-	if got := tab.Take(l, 7, 5*second, 5); !got.OK || got.Remaining != 8 {
+	if got := tab.Take(l, testKey, 5*second, 5); !got.OK || got.Remaining != 8 {
 		t.Errorf("a take of 5: got %+v, want 8 remaining", got)
 	}
-	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 0, 10 * second}: 5}) {
+	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{{Per: 10 * second}: 5}) {
 		t.Errorf("flushed %v, want 5 events", got)
 	}
-	tab.Charge(l, 7, 5*second, Row{3, 0, 10 * second}, 0)
-	if got := tab.Peek(l, 7, 5*second, 0).Remaining; got != 5 {
+	tab.Charge(l, testKey, 5*second, Row{N: 3, Per: 10 * second}, 0)
+	if got := tab.Peek(l, testKey, 5*second, 0).Remaining; got != 5 {
 		t.Errorf("%d remain after the refunded usage has arrived, want 5", got)
 	}
 }
@@ -138,20 +153,20 @@ func TestRefundBeforeItsTake(t *testing.T) {
 func TestReset(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, d)
-			tab.Take(l, 7, 108*second, 5)
-			tab.Drain(false, discardDelta)
-			tab.Take(l, 7, 108*second, 1)
-			tab.Charge(l, 7, 108*second, Row{Start: 108 * second, N: 7}, hour) // in debt
-			if got := tab.Reset(l, 7, 108*second); got != 13 {
+			tab.Take(l, testKey, 108*second, 5)
+			tab.Drain(allDeltas, discardDelta)
+			tab.Take(l, testKey, 108*second, 1)
+			tab.Charge(l, testKey, 108*second, Row{Start: 108 * second, N: 7}, hour) // in debt
+			if got := tab.Reset(l, testKey, 108*second); got != 13 {
 				t.Errorf("reset %d, want 13", got)
 			}
-			if got := tab.Peek(l, 7, 108*second, 0); got.Remaining != 10 || got.ResetAfter != 0 {
+			if got := tab.Peek(l, testKey, 108*second, 0); got.Remaining != 10 || got.ResetAfter != 0 {
 				t.Errorf("then %+v, want the full budget", got)
 			}
 			sum := int64(0)
-			for _, n := range flushByKey(tab)[limitKey{l, 7}] {
+			for _, n := range flushByKey(tab)[limitKey{l, testKey}] {
 				sum += n
 			}
 			if sum != -12 {
@@ -168,29 +183,29 @@ func TestReset(t *testing.T) {
 
 // The reset of a sliding window also refunds the previous window.
 func TestResetOfTwoWindows(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", sliding(10, 10*second))
-	tab.Take(l, 7, 108*second, 8)
-	tab.Take(l, 7, 115*second, 3)
-	tab.Drain(false, discardDelta)
-	if got := tab.Reset(l, 7, 115*second); got != 7 {
+	tab.Take(l, testKey, 108*second, 8)
+	tab.Take(l, testKey, 115*second, 3)
+	tab.Drain(allDeltas, discardDelta)
+	if got := tab.Reset(l, testKey, 115*second); got != 7 {
 		t.Errorf("reset %d, want 4 + 3", got)
 	}
-	want := map[Row]int64{{0, 100 * second, 10 * second}: -8, {0, 110 * second, 10 * second}: -3}
-	if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, want) {
+	want := map[Row]int64{{Start: 100 * second, Per: 10 * second}: -8, {Start: 110 * second, Per: 10 * second}: -3}
+	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("flushed %v, want %v", got, want)
 	}
 }
 
 // Refund, Reset and Borrow do nothing under an unlimited, blocked or undefined limit.
 func TestNoRefundOrLoanWithoutARate(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	for _, l := range []*Limit{define(t, tab, "a", Def{Kind: Unlimited}), define(t, tab, "b", Def{Kind: Blocked}), learn(t, tab, 5, Def{})} {
-		tab.Charge(l, 7, 0, Row{5, 0, 0}, 0)
-		if got := tab.Refund(l, 7, 0, 1, tab.Mark(l, 0)) + tab.Reset(l, 7, 0); got != 0 {
+		tab.Charge(l, testKey, 0, Row{N: 5}, 0)
+		if got := tab.Refund(l, testKey, 0, 1, tab.Mark(l, 0)) + tab.Reset(l, testKey, 0); got != 0 {
 			t.Errorf("%v: refunded and reset %d events, want 0", l.Def().Kind, got)
 		}
-		if _, ok := tab.Borrow(l, 7, 0, 1); ok {
+		if _, ok := tab.Borrow(l, testKey, 0, 1); ok {
 			t.Errorf("%v: Borrow succeeded, want a denial", l.Def().Kind)
 		}
 	}
@@ -199,12 +214,12 @@ func TestNoRefundOrLoanWithoutARate(t *testing.T) {
 // A hold counts locally like a take, but leaves no delta to flush.
 func TestHold(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		if got := tab.Hold(l, 7, 5*second, 4); !got.OK || got.Remaining != 6 {
+		if got := tab.Hold(l, testKey, 5*second, 4); !got.OK || got.Remaining != 6 {
 			t.Errorf("%s: got %+v, want 6 left", name, got)
 		}
-		if got := tab.Hold(l, 7, 5*second, 7); got.OK || got.RetryAfter < 1 {
+		if got := tab.Hold(l, testKey, 5*second, 7); got.OK || got.RetryAfter < 1 {
 			t.Errorf("%s: got %+v, want a denial", name, got)
 		}
 		if got := flushByKey(tab); len(got) > 0 {
@@ -215,11 +230,11 @@ func TestHold(t *testing.T) {
 		}
 		checkInvariants(t, tab)
 	}
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", fixed(10, 10*second))
-	tab.Charge(l, 7, 0, Row{-3, 0, 10 * second}, 0)
-	tab.Hold(l, 7, 0, 4)
-	if got := flushByKey(tab)[limitKey{l, 7}]; len(got) > 0 {
+	tab.Charge(l, testKey, 0, Row{N: -3, Per: 10 * second}, 0)
+	tab.Hold(l, testKey, 0, 4)
+	if got := flushByKey(tab)[limitKey{l, testKey}]; len(got) > 0 {
 		t.Errorf("flushed %v for a hold on a negative count, want nothing", got)
 	}
 }
@@ -227,42 +242,42 @@ func TestHold(t *testing.T) {
 // Borrow puts a bucket into debt, by at most a burst at a time, and returns the wait for the
 // events. Other algorithms do not lend.
 func TestBorrow(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1, second, 2))
 	for i, want := range []int64{0, 0, 1, 2, 3} {
-		if wait, ok := tab.Borrow(l, 7, 10*second, 1); !ok || wait != want*second {
+		if wait, ok := tab.Borrow(l, testKey, 10*second, 1); !ok || wait != want*second {
 			t.Errorf("%d: wait %d, %v, want %d s", i, wait, ok, want)
 		}
 	}
-	if wait, ok := tab.Borrow(l, 7, 10*second, 2); !ok || wait != 5*second {
+	if wait, ok := tab.Borrow(l, testKey, 10*second, 2); !ok || wait != 5*second {
 		t.Errorf("two: wait %d, %v, want 5 s", wait, ok)
 	}
-	if _, ok := tab.Borrow(l, 7, 10*second, 3); ok {
+	if _, ok := tab.Borrow(l, testKey, 10*second, 3); ok {
 		t.Error("Borrow of more than the burst succeeded, want a denial")
 	}
-	if got := tab.Take(l, 7, 10*second, 1); got.OK || got.RetryAfter != 6*second {
+	if got := tab.Take(l, testKey, 10*second, 1); got.OK || got.RetryAfter != 6*second {
 		t.Errorf("a take then: got %+v, want to wait for 6 s", got)
 	}
-	if got := tab.Refund(l, 7, 10*second, 2, Row{}); got != 2 {
+	if got := tab.Refund(l, testKey, 10*second, 2, Row{}); got != 2 {
 		t.Errorf("refunded %d, want 2", got)
 	}
-	if got := flushByKey(tab)[limitKey{l, 7}]; len(got) != 1 || got[Row{Start: 10 * second}] != 5 {
+	if got := flushByKey(tab)[limitKey{l, testKey}]; len(got) != 1 || got[Row{Start: 10 * second}] != 5 {
 		t.Errorf("flushed %v, want 5 events from 10 s", got)
 	}
 	for n := 0; ; n++ { // up to the largest debt
-		wait, ok := tab.Borrow(l, 7, 10*second, 2)
+		wait, ok := tab.Borrow(l, testKey, 10*second, 2)
 		if !ok {
 			break
 		}
-		if got := tab.Peek(l, 7, 10*second, 1).RetryAfter; got != wait+second {
+		if got := tab.Peek(l, testKey, 10*second, 1).RetryAfter; got != wait+second {
 			t.Fatalf("loan %d waits for %d ns and the next take for %d, want a second longer", n, wait, got)
 		}
 	}
-	if got := tab.Take(l, 7, 10*second, 1); got.OK {
+	if got := tab.Take(l, testKey, 10*second, 1); got.OK {
 		t.Error("a take at the largest debt was allowed, want a denial")
 	}
 	for name, d := range allAlgorithms(10, second) {
-		if _, ok := tab.Borrow(define(t, tab, name, d), 7, 0, 1); ok != (d.Kind == Bucket) {
+		if _, ok := tab.Borrow(define(t, tab, name, d), testKey, 0, 1); ok != (d.Kind == Bucket) {
 			t.Errorf("%s: Borrow = %v, want true only for a bucket", name, ok)
 		}
 	}
@@ -404,7 +419,7 @@ func TestRefundKeepsCredit(t *testing.T) {
 func TestRefundOfALocalLimitIsNotSent(t *testing.T) {
 	for name, d := range allAlgorithms(10, hour) {
 		d.Shared = false
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		tab.Take(l, 1, 0, 5)
 		if n, sent := tab.Refund(l, 1, 0, 2, tab.Mark(l, 0)), flushByKey(tab); n != 2 || len(sent) > 0 {

@@ -9,51 +9,85 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
+// To charge is to count a peer's delta without checking the limit. That can put a bucket in debt: below empty,
+// by an amount that is given as the time that it takes to refill.
+
 // Charge applies a remote delta as of its start, discards usage beyond the allowed debt, and does
 // not replicate it again. The bucket refills one event a second, and has a burst of 10.
 func TestCharge(t *testing.T) {
 	const never = math.MaxInt64
-	type remote struct{ now, n, start, debt int64 }
+	type remote struct {
+		now      int64 // when the delta arrives
+		n, start int64 // its events, and when they were taken
+		maxDebt  int64
+	}
 	for name, c := range map[string]struct {
 		charges   []remote
 		at        int64
 		want      Result // of a peek for 1
 		discarded int64  // -1 means any positive number
 	}{
-		"fresh":           {[]remote{{0, 4, 0, 0}}, 0, Result{true, 6, 0, 4 * second}, 0},
-		"adds up":         {[]remote{{0, 4, 0, 0}, {0, 3, 0, 0}}, 0, Result{true, 3, 0, 7 * second}, 0},
-		"partly refilled": {[]remote{{5 * second, 4, 3 * second, 0}}, 5 * second, Result{true, 8, 0, 2 * second}, 0},
-		"refilled":        {[]remote{{50 * second, 4, 3 * second, 0}}, 50 * second, Result{true, 10, 0, 0}, 0},
-		"debt":            {[]remote{{0, 14, 0, 100 * second}}, 0, Result{false, 0, 5 * second, 14 * second}, 0},
-		// Usage beyond the limit leaves at most the allowed debt, here one burst.
-		"debt bounded": {[]remote{{0, 1000, 0, 10 * second}}, 0, Result{false, 0, 11 * second, 20 * second}, 980},
-		"no debt":      {[]remote{{0, 1000, 0, 0}}, 0, Result{false, 0, second, 10 * second}, 990},
-		"refund":       {[]remote{{0, 4, 0, 0}, {0, -3, 0, 0}}, 0, Result{true, 9, 0, second}, 0},
-		"refund too large": {
-			[]remote{{0, 4, 0, 0}, {0, -3000, 0, 0}}, 0, Result{true, 10, 0, 0}, 0,
+		"fresh":   {charges: []remote{{n: 4}}, want: Result{OK: true, Remaining: 6, ResetAfter: 4 * second}},
+		"adds up": {charges: []remote{{n: 4}, {n: 3}}, want: Result{OK: true, Remaining: 3, ResetAfter: 7 * second}},
+		"partly refilled": {
+			charges: []remote{{now: 5 * second, n: 4, start: 3 * second}}, at: 5 * second,
+			want: Result{OK: true, Remaining: 8, ResetAfter: 2 * second},
 		},
-		"nothing": {[]remote{{0, 0, 0, 0}}, 0, Result{true, 10, 0, 0}, 0},
+		"refilled": {
+			charges: []remote{{now: 50 * second, n: 4, start: 3 * second}}, at: 50 * second,
+			want: Result{OK: true, Remaining: 10},
+		},
+		"debt": {
+			charges: []remote{{n: 14, maxDebt: 100 * second}},
+			want:    Result{OK: false, Remaining: 0, RetryAfter: 5 * second, ResetAfter: 14 * second},
+		},
+		// Usage beyond the limit leaves at most the allowed debt, here one burst.
+		"debt bounded": {
+			charges: []remote{{n: 1000, maxDebt: 10 * second}},
+			want:    Result{OK: false, Remaining: 0, RetryAfter: 11 * second, ResetAfter: 20 * second}, discarded: 980,
+		},
+		"no debt": {
+			charges: []remote{{n: 1000}},
+			want:    Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 10 * second}, discarded: 990,
+		},
+		"refund": {charges: []remote{{n: 4}, {n: -3}}, want: Result{OK: true, Remaining: 9, ResetAfter: second}},
+		"refund too large": {
+			charges: []remote{{n: 4}, {n: -3000}}, want: Result{OK: true, Remaining: 10},
+		},
+		"nothing": {charges: []remote{{n: 0}}, want: Result{OK: true, Remaining: 10}},
 		// Only a clock that went backwards explains this start, so the bucket is empty as of now.
-		"far future":      {[]remote{{0, 1, never, never}}, 0, Result{false, 0, second, 10 * second}, 0},
-		"largest count":   {[]remote{{0, never, 0, 0}, {0, never, 0, 0}}, 0, Result{false, 0, second, 10 * second}, -1},
-		"earliest start":  {[]remote{{0, 3, math.MinInt64, 0}}, 0, Result{true, 10, 0, 0}, 0},
-		"smallest values": {[]remote{{0, 4, 0, 0}, {0, math.MinInt64, math.MinInt64, math.MinInt64}}, 0, Result{true, 10, 0, 0}, 0},
-		"debt is kept":    {[]remote{{0, 15, 0, 10 * second}, {0, 3, 0, 0}}, 0, Result{false, 0, 6 * second, 15 * second}, 3},
+		"far future": {
+			charges: []remote{{n: 1, start: never, maxDebt: never}},
+			want:    Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 10 * second},
+		},
+		"largest count": {
+			charges: []remote{{n: never}, {n: never}},
+			want:    Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 10 * second}, discarded: -1,
+		},
+		"earliest start": {charges: []remote{{n: 3, start: math.MinInt64}}, want: Result{OK: true, Remaining: 10}},
+		"smallest values": {
+			charges: []remote{{n: 4}, {n: math.MinInt64, start: math.MinInt64, maxDebt: math.MinInt64}},
+			want:    Result{OK: true, Remaining: 10},
+		},
+		"debt is kept": {
+			charges: []remote{{n: 15, maxDebt: 10 * second}, {n: 3}},
+			want:    Result{OK: false, Remaining: 0, RetryAfter: 6 * second, ResetAfter: 15 * second}, discarded: 3,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, "x", tokenBucket(1, second, 10))
 			for _, k := range c.charges {
-				charge(tab, l, 7, k.now, k.n, k.start, k.debt)
+				charge(tab, l, testKey, k.now, k.n, k.start, k.maxDebt)
 			}
-			got := tab.Peek(l, 7, c.at, 1)
+			got := tab.Peek(l, testKey, c.at, 1)
 			if got != c.want {
 				t.Errorf("then a take of 1 = %+v, want %+v", got, c.want)
 			}
 			if got := tab.Stats().Forgiven; got != c.discarded && !(c.discarded < 0 && got > 0) {
 				t.Errorf("discarded %d events, want %d", got, c.discarded)
 			}
-			if all, _, _ := flushDeltas(tab, false); len(all) > 0 {
+			if all, _, _ := flushDeltas(tab, allDeltas); len(all) > 0 {
 				t.Errorf("flushed %v after remote deltas, want nothing", all)
 			}
 			checkInvariants(t, tab)
@@ -63,16 +97,16 @@ func TestCharge(t *testing.T) {
 
 // An unlimited or blocked limit creates no entries and no deltas.
 func TestChargeOfLimitsWithoutEntries(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	for _, k := range []Kind{Unlimited, Blocked} {
 		l := define(t, tab, string('a'+rune(k)), Def{Kind: k, Shared: true})
-		charge(tab, l, 7, 0, 5, 0, second)
-		tab.Take(l, 7, 0, 5)
+		charge(tab, l, testKey, 0, 5, 0, second)
+		tab.Take(l, testKey, 0, 5)
 	}
 	if got := tab.Stats().Keys; got != 0 {
 		t.Errorf("%d keys, want none", got)
 	}
-	if all, _, _ := flushDeltas(tab, false); len(all) > 0 {
+	if all, _, _ := flushDeltas(tab, allDeltas); len(all) > 0 {
 		t.Errorf("flushed %v, want none", all)
 	}
 }
@@ -84,24 +118,24 @@ func TestChargeBeforeDefinition(t *testing.T) {
 		charges []delta
 		want    Result // of a peek for 1 at 10 s
 	}{
-		"one":      {[]delta{{n: 4, start: 10 * second}}, Result{true, 6, 0, 4 * second}},
-		"two":      {[]delta{{n: 4, start: 10 * second}, {n: 3, start: 9 * second}}, Result{true, 3, 0, 7 * second}},
-		"refund":   {[]delta{{n: 4, start: 10 * second}, {n: -3, start: 9 * second}}, Result{true, 9, 0, second}},
-		"refilled": {[]delta{{n: 4, start: 3 * second}}, Result{true, 10, 0, 0}},
+		"one":      {[]delta{{n: 4, start: 10 * second}}, Result{OK: true, Remaining: 6, ResetAfter: 4 * second}},
+		"two":      {[]delta{{n: 4, start: 10 * second}, {n: 3, start: 9 * second}}, Result{OK: true, Remaining: 3, ResetAfter: 7 * second}},
+		"refund":   {[]delta{{n: 4, start: 10 * second}, {n: -3, start: 9 * second}}, Result{OK: true, Remaining: 9, ResetAfter: second}},
+		"refilled": {[]delta{{n: 4, start: 3 * second}}, Result{OK: true, Remaining: 10}},
 		// Such deltas leave a debt of at most one burst.
-		"many": {[]delta{{n: 4000, start: 10 * second}}, Result{false, 0, 11 * second, 20 * second}},
+		"many": {[]delta{{n: 4000, start: 10 * second}}, Result{OK: false, Remaining: 0, RetryAfter: 11 * second, ResetAfter: 20 * second}},
 	} {
 		for _, way := range []string{"define", "learn"} {
 			t.Run(name+" "+way, func(t *testing.T) {
-				tab := New(Config{Record: true})
+				tab := New(Config{Record: keepDeltas})
 				l := learn(t, tab, ID("later"), Def{})
 				if l.Defined() || l.Def().Kind != Unknown {
 					t.Fatalf("defined: %v, %+v, want an undefined limit", l.Defined(), l.Def())
 				}
 				for _, k := range c.charges {
-					charge(tab, l, 7, 10*second, k.n, k.start, 1000*second)
+					charge(tab, l, testKey, 10*second, k.n, k.start, 1000*second)
 				}
-				if got := tab.Take(l, 7, 10*second, 1); got.OK || got.RetryAfter != bucket.Never {
+				if got := tab.Take(l, testKey, 10*second, 1); got.OK || got.RetryAfter != bucket.Never {
 					t.Errorf("take of an unknown limit: got %+v, want a denial with RetryAfter Never", got)
 				}
 				d := tokenBucket(1, second, 10)
@@ -112,12 +146,12 @@ func TestChargeBeforeDefinition(t *testing.T) {
 				} else {
 					learn(t, tab, ID("later"), d)
 				}
-				if got := tab.Peek(l, 7, 10*second, 1); got != c.want {
+				if got := tab.Peek(l, testKey, 10*second, 1); got != c.want {
 					t.Errorf("peek: got %+v, want %+v", got, c.want)
 				}
-				charge(tab, l, 7, 10*second, -1, 0, 0) // converts
-				charge(tab, l, 7, 10*second, 1, 0, 1000*second)
-				if got := tab.Peek(l, 7, 10*second, 1); got.Remaining != min(c.want.Remaining, 9) && got != c.want {
+				charge(tab, l, testKey, 10*second, -1, 0, 0) // converts the entry to the new definition
+				charge(tab, l, testKey, 10*second, 1, 0, 1000*second)
+				if got := tab.Peek(l, testKey, 10*second, 1); got.Remaining != min(c.want.Remaining, 9) && got != c.want {
 					t.Errorf("converted: got %+v, want %+v", got, c.want)
 				}
 				checkInvariants(t, tab)
@@ -160,7 +194,7 @@ func TestChargeAnything(t *testing.T) {
 		return []int64{0, 1, -1, second, 10 * second, math.MaxInt64, math.MinInt64, rnd.Int64N(100 * second), int64(rnd.Uint64())}[rnd.IntN(9)]
 	}
 	for round := range 50 {
-		tab := New(Config{Record: true, MaxKeys: 100})
+		tab := New(Config{Record: keepDeltas, MaxKeys: 100})
 		limits := []*Limit{}
 		for name, d := range allAlgorithms(7, 13*second) {
 			limits = append(limits, define(t, tab, name, d), learn(t, tab, ID("later"+name), Def{}))
@@ -198,7 +232,7 @@ func TestExceeded(t *testing.T) {
 		"sliding": {Kind: Window, Shared: true, Window: window.NewSliding(10, 10*minute)},
 		"log":     {Kind: Log, Shared: true, Log: window.NewLog(10, 10*minute)},
 	} {
-		tab := New(Config{MaxKeys: 100, Record: true})
+		tab := New(Config{MaxKeys: 100, Record: keepDeltas})
 		l, err := tab.Define(name, d)
 		if err != nil {
 			t.Fatal(err)

@@ -8,9 +8,13 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// A key is dirty while it has an unsent delta, and urgent if that delta is so large, relative to the remaining
+// events, that it must be sent before the next periodic flush. The table requests the early flush by calling
+// Config.Poke.
+
 // Drain flushes the allowed takes of a shared limit once, as one delta per key.
 func TestDrain(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1, second, 100))
 	local := define(t, tab, "local", Def{Kind: Bucket, Bucket: l.Def().Bucket})
 	tab.Take(l, 7, 3*second, 1)
@@ -18,60 +22,60 @@ func TestDrain(t *testing.T) {
 	tab.Take(l, 8, 4*second, 100) // denied
 	tab.Take(local, 9, 4*second, 1)
 	tab.Take(l, 7, 5*second, 2)
-	all, since, emitted := flushDeltas(tab, false)
-	want := []delta{{l, 7, 3, 4 * second}, {l, 8, 1, 4 * second}} // 7 was full again at 4 s
+	all, since, emitted := flushDeltas(tab, allDeltas)
+	want := []delta{{limit: l, hash: 7, n: 3, start: 4 * second}, {limit: l, hash: 8, n: 1, start: 4 * second}} // 7 was full again at 4 s
 	if !emitted || since != math.MaxInt64 || len(all) != 2 || all[0] != want[0] && all[1] != want[0] || all[0] != want[1] && all[1] != want[1] {
 		t.Errorf("flushed %v, since %d, emitted %v, want %v", all, since, emitted, want)
 	}
 	checkInvariants(t, tab)
-	if all, since, emitted := flushDeltas(tab, false); emitted || since != math.MaxInt64 || len(all) > 0 {
+	if all, since, emitted := flushDeltas(tab, allDeltas); emitted || since != math.MaxInt64 || len(all) > 0 {
 		t.Errorf("the second flush: %v, since %d, emitted %v, want nothing", all, since, emitted)
 	}
 	tab.Take(l, 7, 200*second, 1)
-	if all, _, _ := flushDeltas(tab, false); len(all) != 1 || all[0] != (delta{l, 7, 1, 200 * second}) {
+	if all, _, _ := flushDeltas(tab, allDeltas); len(all) != 1 || all[0] != (delta{limit: l, hash: 7, n: 1, start: 200 * second}) {
 		t.Errorf("then %v, want 1 event from 200 s", all)
 	}
 }
 
-func TestNothingIsFlushedWithoutRecord(t *testing.T) {
+func TestNothingIsFlushedUnlessDeltasAreKept(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "x", tokenBucket(1, second, 100))
-	tab.Take(l, 7, 0, 50)
-	if all, _, emitted := flushDeltas(tab, false); emitted {
+	tab.Take(l, testKey, 0, 50)
+	if all, _, emitted := flushDeltas(tab, allDeltas); emitted {
 		t.Errorf("flushed %v, want nothing", all)
 	}
 }
 
-// With N nodes, a key is urgent if |unsent| ≥ max(1, remaining/2N). Under this limit, a single
-// unsent event is not urgent while one remains for each other node.
+// With N nodes, a key is urgent if |unsent| ≥ max(1, remaining/2N), where the division rounds down.
+// Under this limit of 100, a single unsent event is not urgent while one remains for each other node.
 func TestUrgency(t *testing.T) {
 	for _, c := range []struct {
 		nodes         int
-		taken, charge int64
+		taken, remote int64 // events taken here, which are unsent, and events received from peers
 		urgent        bool
 	}{
-		{1, 32, 0, false}, // 32 < 68/2
-		{1, 33, 0, true},  // 33 ≥ 67/2
-		{5, 8, 0, false},  // 8 < 92/10
-		{5, 9, 0, true},   // 9 ≥ 91/10
-		{5, 2, 69, true},  // 2 ≥ 29/10
-		{5, 2, 68, false}, // 2 < 30/10
-		{5, 1, 95, false}, // one is left for each other node
-		{5, 1, 96, true},
-		{1000, 1, 0, true},
-		{math.MaxInt, 1, 0, true},
-		{-1, 32, 0, false},
-		{3, 1, 500, true}, // in debt
-		{3, 0, 100, false},
+		{nodes: 1, taken: 32, remote: 0, urgent: false}, // 32 < 68/2 = 34
+		{nodes: 1, taken: 33, remote: 0, urgent: true},  // 33 ≥ 67/2, rounded down to 33
+		{nodes: 5, taken: 8, remote: 0, urgent: false},  // 8 < 92/10, rounded down to 9
+		{nodes: 5, taken: 9, remote: 0, urgent: true},   // 9 ≥ 91/10, rounded down to 9
+		{nodes: 5, taken: 2, remote: 69, urgent: true},  // 2 ≥ 29/10, rounded down to 2
+		{nodes: 5, taken: 2, remote: 68, urgent: false}, // 2 < 30/10 = 3
+		{nodes: 5, taken: 1, remote: 95, urgent: false}, // one is left for each other node
+		{nodes: 5, taken: 1, remote: 96, urgent: true},
+		{nodes: 1000, taken: 1, remote: 0, urgent: true},
+		{nodes: math.MaxInt, taken: 1, remote: 0, urgent: true},
+		{nodes: -1, taken: 32, remote: 0, urgent: false},
+		{nodes: 3, taken: 1, remote: 500, urgent: true}, // in debt
+		{nodes: 3, taken: 0, remote: 100, urgent: false},
 	} {
 		pokes := 0
-		tab := New(Config{Record: true, Poke: func() { pokes++ }})
+		tab := New(Config{Record: keepDeltas, Poke: func() { pokes++ }})
 		tab.SetNodes(c.nodes)
 		l := define(t, tab, "x", tokenBucket(100, 60*second, 100))
 		const at = second / 10 // no event refills by 2*at
-		tab.Take(l, 7, at, c.taken)
-		charge(tab, l, 7, 2*at, c.charge, 2*at, hour)
-		all, since, emitted := flushDeltas(tab, true)
+		tab.Take(l, testKey, at, c.taken)
+		charge(tab, l, testKey, 2*at, c.remote, 2*at, hour)
+		all, since, emitted := flushDeltas(tab, urgentDeltas)
 		if emitted != c.urgent || (pokes == 1) != c.urgent || pokes > 1 {
 			t.Errorf("%+v: urgent %v, %d pokes, want %v, and 1 poke only if urgent", c, emitted, pokes, c.urgent)
 		}
@@ -85,7 +89,7 @@ func TestUrgency(t *testing.T) {
 // Only the first entry that becomes urgent after a flush calls Config.Poke.
 func TestPokesOncePerDrain(t *testing.T) {
 	pokes := 0
-	tab := New(Config{Record: true, Poke: func() { pokes++ }})
+	tab := New(Config{Record: keepDeltas, Poke: func() { pokes++ }})
 	l := define(t, tab, "x", tokenBucket(1, hour, 10))
 	for i := range uint64(10) {
 		tab.Take(l, i<<40|i, int64(100+i), 9)
@@ -95,7 +99,7 @@ func TestPokesOncePerDrain(t *testing.T) {
 		t.Errorf("%d pokes of ten urgent entries, want 1", pokes)
 	}
 	tab.Take(l, 1<<63, 90, 1) // not urgent
-	all, since, _ := flushDeltas(tab, true)
+	all, since, _ := flushDeltas(tab, urgentDeltas)
 	if len(all) != 10 || since != 100 {
 		t.Errorf("flushed %d entries since %d, want 10 since 100", len(all), since)
 	}
@@ -104,7 +108,7 @@ func TestPokesOncePerDrain(t *testing.T) {
 		t.Errorf("%d pokes after the flush, want 2", pokes)
 	}
 	tab.Take(l, 1<<62, 400, 9)
-	all, since, _ = flushDeltas(tab, false)
+	all, since, _ = flushDeltas(tab, allDeltas)
 	if len(all) != 2 || since != 300 {
 		t.Errorf("flushed %v since %d, want two entries since 300", all, since)
 	}
@@ -116,7 +120,7 @@ func TestPokesOncePerDrain(t *testing.T) {
 func TestDrainIsWhatWasTaken(t *testing.T) {
 	for seed := range testkit.Seeds(t, 4) {
 		rnd := rand.New(rand.NewPCG(seed, 5))
-		tab := New(Config{Record: true, MaxKeys: 3000})
+		tab := New(Config{Record: keepDeltas, MaxKeys: 3000})
 		tab.SetNodes(3)
 		limits := []*Limit{define(t, tab, "a", tokenBucket(10, second, 20)), define(t, tab, "b", tokenBucket(7, hour, 50))}
 		type id struct {
@@ -147,9 +151,9 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 			}
 			switch rnd.IntN(400) {
 			case 0:
-				tab.Drain(false, emit)
+				tab.Drain(allDeltas, emit)
 			case 1, 2, 3:
-				tab.Drain(true, emit)
+				tab.Drain(urgentDeltas, emit)
 			case 4:
 				tab.Sweep(now, 3, nil)
 			case 5:
@@ -158,7 +162,7 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 				checkInvariants(t, tab)
 			}
 		}
-		tab.Drain(false, emit)
+		tab.Drain(allDeltas, emit)
 		for k, n := range taken {
 			if flushed[k] != n {
 				t.Errorf("seed %d: key %#x: flushed %d events, want the %d taken", seed, k.hash, flushed[k], n)
@@ -175,30 +179,30 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 // of 92/10" means 8 unsent events, 92 remaining, and 2N = 10.
 func TestUrgencyOfOtherKinds(t *testing.T) {
 	for name, d := range allAlgorithms(100, 60*second) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		tab.SetNodes(5)
 		l := define(t, tab, name, d)
 		wantUrgent := func(what string, want bool) {
 			t.Helper()
-			if _, _, got := flushDeltas(tab, true); got != want {
+			if _, _, got := flushDeltas(tab, urgentDeltas); got != want {
 				t.Errorf("%s, %s: urgent %v, want %v", name, what, got, want)
 			}
 			checkInvariants(t, tab)
 		}
-		mark := tab.Mark(l, second)
-		tab.Take(l, 7, second, 8)
+		takenAt := tab.Mark(l, second)
+		tab.Take(l, testKey, second, 8)
 		wantUrgent("8 of 92/10", false)
-		tab.Charge(l, 7, second, Row{60, second, 0}, hour)
+		tab.Charge(l, testKey, second, Row{N: 60, Start: second}, hour)
 		wantUrgent("8 of 32/10", true)
-		tab.Take(l, 7, second, 1)
+		tab.Take(l, testKey, second, 1)
 		wantUrgent("1 of 31/10", false)
-		tab.Hold(l, 7, second, 25)
+		tab.Hold(l, testKey, second, 25)
 		wantUrgent("1, with 6 left for 4 other nodes", false)
-		tab.Hold(l, 7, second, 3)
+		tab.Hold(l, testKey, second, 3)
 		wantUrgent("1, with 3 left", true)
-		tab.Take(l, 7, second, 1)
+		tab.Take(l, testKey, second, 1)
 		wantUrgent("1, with 2 left", true)
-		tab.Refund(l, 7, second, 10, mark)
+		tab.Refund(l, testKey, second, 10, takenAt)
 		if name != "log" { // a log's refunds wait for the next full flush
 			wantUrgent("-10 of 12/10", true)
 		}

@@ -154,11 +154,11 @@ func TestScannedLimitGivesUpOneOffKeys(t *testing.T) {
 		scanned              bool
 		newKeys, gained      int
 	}{
-		"customers against a scan": {1, 5, true, 1, 1},
-		"no scan":                  {1, 5, false, 1, 0},
-		"customers on both sides":  {2, 5, true, 1, 0},
-		"one-off keys on both":     {1, 1, true, 1, 0},
-		"until it is the flood":    {1, 5, true, 20, 2 + floodMargin + 1},
+		"customers against a scan": {largeUsed: 1, smallUsed: 5, scanned: true, newKeys: 1, gained: 1},
+		"no scan":                  {largeUsed: 1, smallUsed: 5, newKeys: 1},
+		"customers on both sides":  {largeUsed: 2, smallUsed: 5, scanned: true, newKeys: 1},
+		"one-off keys on both":     {largeUsed: 1, smallUsed: 1, scanned: true, newKeys: 1},
+		"until it is the flood":    {largeUsed: 1, smallUsed: 5, scanned: true, newKeys: 20, gained: 2 + floodMargin + 1},
 	} {
 		tab := New(Config{MaxKeys: 100})
 		large, small := define(t, tab, "large", slowRate), define(t, tab, "small", fastRate)

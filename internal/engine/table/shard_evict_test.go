@@ -64,9 +64,9 @@ func TestNoVictim(t *testing.T) {
 		taken  int64
 		charge int64
 	}{
-		"at the limit": {false, 10, 0},
-		"in debt":      {false, 9, 5},
-		"unsent":       {true, 1, 0},
+		"at the limit": {record: false, taken: 10, charge: 0},
+		"in debt":      {record: false, taken: 9, charge: 5},
+		"unsent":       {record: true, taken: 1, charge: 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tab, l := fullTable(t, 14, c.record, c.taken, tokenBucket(1, second, 10))
@@ -95,12 +95,12 @@ func TestNoVictim(t *testing.T) {
 					t.Errorf("key %d: %d remain, want %d", hash, got, want)
 				}
 			}
-			flushDeltas(tab, false)
+			flushDeltas(tab, allDeltas)
 			if got := tab.Take(l, 300, 100*second, 1); !got.OK || got.Remaining != 9 {
 				t.Errorf("once the keys are idle: got %+v, want OK and 9 remaining", got)
 			}
 			checkInvariants(t, tab)
-			flushDeltas(tab, false)
+			flushDeltas(tab, allDeltas)
 			tab.Sweep(1000*second, 1, nil)
 			if tab.shards[0].used != 0 {
 				t.Errorf("%d entries after a sweep, want none", tab.shards[0].used)
@@ -114,10 +114,10 @@ func TestOverflowIsShared(t *testing.T) {
 	tab, l := fullTable(t, 14, true, 1, tokenBucket(1, second, 10))
 	tab.Take(l, 100, 0, 1)
 	tab.Take(l, 101, 0, 1)
-	all, _, _ := flushDeltas(tab, false)
+	all, _, _ := flushDeltas(tab, allDeltas)
 	found := false
 	for _, k := range all {
-		found = found || k == delta{l, l.overflow, 2, 0}
+		found = found || k == delta{limit: l, hash: l.overflow, n: 2, start: 0}
 	}
 	if !found {
 		t.Errorf("flushed %v, want 2 events of the overflow entry", all)
@@ -155,11 +155,11 @@ func TestIdleKeysLeave(t *testing.T) {
 		def            Def
 		keptAt, goneAt int64 // seconds
 	}{
-		"bucket":  {tokenBucket(10, 100*second, 10), 40, 46},
-		"fixed":   {fixed(10, 100*second), 104, 106},
-		"sliding": {sliding(10, 100*second), 204, 206},
-		"log":     {slidingLog(10, 100*second), 109, 111},
-		"daily":   {Def{Kind: Window, Window: window.NewCalendar(10, window.Day, nil)}, 86404, 86406},
+		"bucket":  {def: tokenBucket(10, 100*second, 10), keptAt: 40, goneAt: 46},
+		"fixed":   {def: fixed(10, 100*second), keptAt: 104, goneAt: 106},
+		"sliding": {def: sliding(10, 100*second), keptAt: 204, goneAt: 206},
+		"log":     {def: slidingLog(10, 100*second), keptAt: 109, goneAt: 111},
+		"daily":   {def: Def{Kind: Window, Window: window.NewCalendar(10, window.Day, nil)}, keptAt: 86404, goneAt: 86406},
 	} {
 		tab := New(Config{})
 		l := define(t, tab, name, c.def)
@@ -208,7 +208,7 @@ func testFlood(t *testing.T, d Def, record bool) {
 		now += 1000
 		tab.Take(l, l.Hash(fmt.Sprint("flood", i)), now, 1)
 		if i%1000 == 0 {
-			tab.Drain(false, emit)
+			tab.Drain(allDeltas, emit)
 			tab.Sweep(now, 4, nil)
 		}
 		if i == 2*maxKeys {

@@ -21,7 +21,7 @@ type tablePair struct {
 func newTablePair(t *testing.T, defs map[string]Def) *tablePair {
 	s := &tablePair{}
 	for i := range s.tables {
-		s.tables[i] = New(Config{MaxKeys: 500, Record: true})
+		s.tables[i] = New(Config{MaxKeys: 500, Record: keepDeltas})
 		for name, d := range defs {
 			define(t, s.tables[i], name, d)
 		}
@@ -38,7 +38,7 @@ func (s *tablePair) take(from, to int, n int64, limits ...string) {
 			tab.Take(tab.Lookup(ID(name)), keyHash(key), s.now, n)
 		}
 		if key%50 == 49 || key == to-1 {
-			tab.Drain(false, func(l *Limit, hash uint64, r Row) {
+			tab.Drain(allDeltas, func(l *Limit, hash uint64, r Row) {
 				s.sent += r.N
 				peer.Charge(peer.Lookup(l.ID()), hash, s.now, r, bucket.Never)
 			})
@@ -72,11 +72,11 @@ func TestScanKeepsCustomers(t *testing.T) {
 		base, plan, used, cost int64
 		customers              int
 	}{
-		"a large plan":                 {1000, 100_000, 5, 1, 100},
-		"one paid request":             {1000, 100_000, 1, 1, 100},
-		"mostly customers":             {1000, 0, 2, 1, 400},
-		"costly one-off callers":       {1000, 100_000, 4, 3, 100},
-		"one-off callers at the limit": {1, 1000, 5, 1, 100},
+		"a large plan":                 {base: 1000, plan: 100_000, used: 5, cost: 1, customers: 100},
+		"one paid request":             {base: 1000, plan: 100_000, used: 1, cost: 1, customers: 100},
+		"mostly customers":             {base: 1000, used: 2, cost: 1, customers: 400},
+		"costly one-off callers":       {base: 1000, plan: 100_000, used: 4, cost: 3, customers: 100},
+		"one-off callers at the limit": {base: 1, plan: 1000, used: 5, cost: 1, customers: 100},
 	} {
 		for kind, d := range allAlgorithms(c.base, 24*hour) {
 			t.Run(name+"/"+kind, func(t *testing.T) {
@@ -291,7 +291,7 @@ func TestUndefinedLimitYieldsAnEntry(t *testing.T) {
 func TestEvictedKeyIsStillReplicated(t *testing.T) {
 	for kind, d := range allAlgorithms(10, hour) {
 		for _, now := range []int64{second, 3 * hour} {
-			tab := New(Config{MaxKeys: 7, Record: true})
+			tab := New(Config{MaxKeys: 7, Record: keepDeltas})
 			l := define(t, tab, kind, d)
 			tab.Take(l, 100, 0, 1)
 			mark := tab.Mark(l, now)
@@ -300,8 +300,8 @@ func TestEvictedKeyIsStillReplicated(t *testing.T) {
 				tab.Charge(l, keyHash(key), now, mark, 0)
 			}
 			tab.Charge(l, 200, now, mark, 0)
-			sent, _, _ := flushDeltas(tab, false)
-			if !slices.Equal(sent, []delta{{l, 100, 1, 0}}) || tab.Stats().Evicted != 1 || l.Displaced() != now {
+			sent, _, _ := flushDeltas(tab, allDeltas)
+			if !slices.Equal(sent, []delta{{limit: l, hash: 100, n: 1, start: 0}}) || tab.Stats().Evicted != 1 || l.Displaced() != now {
 				t.Errorf("%s at %d: sent %v, displaced at %d: %+v, want 1 event of key 100, and 1 eviction now", kind, now, sent, l.Displaced(), tab.Stats())
 			}
 			if lost := countLost(tab, l, 0, 6, now, 5); lost > 0 {
@@ -314,10 +314,10 @@ func TestEvictedKeyIsStillReplicated(t *testing.T) {
 
 // Evicted deltas wait in memory for the next flush, so only a bounded number of unsent keys can go.
 func TestEvictionsStopWhenDeltasPileUp(t *testing.T) {
-	tab := New(Config{MaxKeys: 7, Record: true})
+	tab := New(Config{MaxKeys: 7, Record: keepDeltas})
 	l := define(t, tab, "x", slowRate)
 	takeKeys(tab, l, 0, 3, 5)
-	flushDeltas(tab, false)
+	flushDeltas(tab, allDeltas)
 	takeKeys(tab, l, 10, 30, 1)
 	if got := tab.Stats(); got.Evicted > 4 || got.Evicted == 0 || countLost(tab, l, 0, 3, 0, 5) > 0 {
 		t.Errorf("got %+v, want a few evictions, and none of a customer", got)
@@ -350,9 +350,9 @@ func TestSearchForAVictimIsBounded(t *testing.T) {
 		used   int64
 		most   int // groups
 	}{
-		"one-off keys": {false, 1, oneOffSample},
-		"customers":    {false, 5, maxSample / 3},
-		"unsent keys":  {true, 5, maxSample / 3},
+		"one-off keys": {record: false, used: 1, most: oneOffSample},
+		"customers":    {record: false, used: 5, most: maxSample / 3},
+		"unsent keys":  {record: true, used: 5, most: maxSample / 3},
 	} {
 		tab := New(Config{MaxKeys: 1000, Record: c.record})
 		l, s := define(t, tab, "x", slowRate), tab.shard(0)

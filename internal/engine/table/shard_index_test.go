@@ -8,6 +8,9 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// A key is dirty while it has an unsent delta, and urgent if that delta is so large, relative to the remaining
+// events, that it must be sent before the next periodic flush.
+
 // A shard's hash index behaves like a map through inserts, removals and resizes, also when hashes
 // collide.
 func TestCellsAgainstMap(t *testing.T) {

@@ -43,17 +43,17 @@ func TestCompareBuckets(t *testing.T) {
 		theirs, ours int64
 		want         Difference
 	}{
-		{3, 0, Difference{Higher: true, Absent: true, Events: 3}},
-		{6, 5, Difference{Events: 1}},
-		{4, 5, Difference{Events: 1}},
-		{3, 5, Difference{Lower: true, Events: 2}},
-		{-5, 5, Difference{Lower: true, Events: 5}},
-		{11, 10, Difference{Events: 1}},
-		{12, 9, Difference{Higher: true, Events: 3}},
-		{9, 12, Difference{Lower: true, Events: 3}},
-		{10, 12, Difference{Lower: true, Events: 2, Exhausted: true}},
-		{20, 10, Difference{Higher: true, Events: 10, Exhausted: true}},
-		{21, 10, Difference{Higher: true, Events: 11}},
+		{theirs: 3, ours: 0, want: Difference{Higher: true, Absent: true, Events: 3}},
+		{theirs: 6, ours: 5, want: Difference{Events: 1}},
+		{theirs: 4, ours: 5, want: Difference{Events: 1}},
+		{theirs: 3, ours: 5, want: Difference{Lower: true, Events: 2}},
+		{theirs: -5, ours: 5, want: Difference{Lower: true, Events: 5}},
+		{theirs: 11, ours: 10, want: Difference{Events: 1}},
+		{theirs: 12, ours: 9, want: Difference{Higher: true, Events: 3}},
+		{theirs: 9, ours: 12, want: Difference{Lower: true, Events: 3}},
+		{theirs: 10, ours: 12, want: Difference{Lower: true, Events: 2, Exhausted: true}},
+		{theirs: 20, ours: 10, want: Difference{Higher: true, Events: 10, Exhausted: true}},
+		{theirs: 21, ours: 10, want: Difference{Higher: true, Events: 11}},
 	} {
 		k := newOneKey(t, d)
 		k.charge(c.ours)
@@ -67,7 +67,7 @@ func TestCompareBuckets(t *testing.T) {
 // Compare adds this node's unsent deltas and Other.More to the other node's state.
 func TestCompareAddsLocalDeltas(t *testing.T) {
 	for name, d := range allAlgorithms(10, hour) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		flushed := tab.Mark(l, 0)
 		flushed.N = 3
@@ -107,19 +107,19 @@ func TestCompareLogs(t *testing.T) {
 		tol           Tolerance
 		higher, lower bool
 	}{
-		"all at the tolerance":     {logOf(100, 1000), false, strict, false, false},
-		"all later":                {logOf(101, 1000), false, lenient, true, false},
-		"all earlier":              {logOf(-101, 1000), false, lenient, false, true},
-		"drift":                    {logOf(900, 1000), false, Tolerance{Delay: second / 10, Age: hour}, false, false},
-		"one later":                {logOf(0, 999, 99_000, 1), false, lenient, false, false},
-		"one later, strict":        {logOf(0, 999, 99_000, 1), false, strict, true, false},
-		"one earlier, strict":      {logOf(-99_000, 1, 0, 999), false, strict, false, true},
-		"compacted":                {logOf(20_000, 1000), true, lenient, false, false},
-		"compacted, strict":        {logOf(20_000, 1000), true, strict, true, false},
-		"beyond compaction":        {logOf(30_000, 1000), true, lenient, true, false},
-		"compacted, but one fewer": {logOf(0, 999), true, lenient, false, true},
-		"compacted, but one more":  {logOf(0, 1001), true, lenient, true, false},
-		"later but fewer, strict":  {logOf(1000, 1), false, strict, false, true},
+		"all at the tolerance":     {theirs: logOf(100, 1000), tol: strict, higher: false, lower: false},
+		"all later":                {theirs: logOf(101, 1000), tol: lenient, higher: true, lower: false},
+		"all earlier":              {theirs: logOf(-101, 1000), tol: lenient, higher: false, lower: true},
+		"drift":                    {theirs: logOf(900, 1000), tol: Tolerance{Delay: second / 10, Age: hour}, higher: false, lower: false},
+		"one later":                {theirs: logOf(0, 999, 99_000, 1), tol: lenient, higher: false, lower: false},
+		"one later, strict":        {theirs: logOf(0, 999, 99_000, 1), tol: strict, higher: true, lower: false},
+		"one earlier, strict":      {theirs: logOf(-99_000, 1, 0, 999), tol: strict, higher: false, lower: true},
+		"compacted":                {theirs: logOf(20_000, 1000), compacted: true, tol: lenient, higher: false, lower: false},
+		"compacted, strict":        {theirs: logOf(20_000, 1000), compacted: true, tol: strict, higher: true, lower: false},
+		"beyond compaction":        {theirs: logOf(30_000, 1000), compacted: true, tol: lenient, higher: true, lower: false},
+		"compacted, but one fewer": {theirs: logOf(0, 999), compacted: true, tol: lenient, higher: false, lower: true},
+		"compacted, but one more":  {theirs: logOf(0, 1001), compacted: true, tol: lenient, higher: true, lower: false},
+		"later but fewer, strict":  {theirs: logOf(1000, 1), tol: strict, higher: false, lower: true},
 	} {
 		if got := compareLogs(v, c.theirs, ours, 100*second, c.compacted, c.tol); got.Higher != c.higher || got.Lower != c.lower {
 			t.Errorf("%s: got %+v, want Higher %v and Lower %v", name, got, c.higher, c.lower)
@@ -134,13 +134,13 @@ func TestNewestShift(t *testing.T) {
 		a, b window.Log
 		want int64 // ms
 	}{
-		"empty":             {nil, nil, 0},
-		"split differently": {logOf(49, 1, 50, 4), logOf(48, 3, 50, 2), 0},
-		"third pair":        {logOf(50, 3), logOf(20, 1, 50, 2), 30},
-		"after three steps": {logOf(20, 1, 50, 4), logOf(48, 2, 49, 2, 50, 1), -28},
-		"no partner":        {logOf(13, 1, 50, 1), logOf(50, 1), 3},
-		"about to expire":   {logOf(12, 1, 50, 1), logOf(50, 1), 0},
-		"expired":           {logOf(1, 1, 50, 1), logOf(9, 5, 50, 1), 0},
+		"empty":             {a: nil, b: nil, want: 0},
+		"split differently": {a: logOf(49, 1, 50, 4), b: logOf(48, 3, 50, 2), want: 0},
+		"third pair":        {a: logOf(50, 3), b: logOf(20, 1, 50, 2), want: 30},
+		"after three steps": {a: logOf(20, 1, 50, 4), b: logOf(48, 2, 49, 2, 50, 1), want: -28},
+		"no partner":        {a: logOf(13, 1, 50, 1), b: logOf(50, 1), want: 3},
+		"about to expire":   {a: logOf(12, 1, 50, 1), b: logOf(50, 1), want: 0},
+		"expired":           {a: logOf(1, 1, 50, 1), b: logOf(9, 5, 50, 1), want: 0},
 	} {
 		got, reverse := newestShift(c.a, c.b, 10e6, 2e6), newestShift(c.b, c.a, 10e6, 2e6)
 		if got != c.want*1e6 || reverse != -got {
@@ -154,12 +154,12 @@ func TestNewestShift(t *testing.T) {
 func TestMeasure(t *testing.T) {
 	const windowHash = 0x3c6ef372 // the top of 2 × 0x9e3779b97f4a7c15
 	for name, want := range map[string]uint32{"bucket": 10, "log": 108, "fixed": windowHash, "sliding": windowHash} {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, allAlgorithms(10, 100*second)[name])
 		for hash := range uint64(3) {
 			tab.Take(l, hash, 0, 2)
 		}
-		flushDeltas(tab, false)
+		flushDeltas(tab, allDeltas)
 		tab.Take(l, 1, 10*second, 1)
 		var got []uint32
 		tab.Measure(10*second, 1, 1, Tolerance{Delay: MeasureSteps * second}, func(_ *Limit, _ *Def, _ uint64, value uint32) {

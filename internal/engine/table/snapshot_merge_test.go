@@ -7,6 +7,9 @@ import (
 	"github.com/stint-go/stint/bucket"
 )
 
+// A mark is a Row that holds the time or window in which a take counted, so that a refund or delta can name
+// it.
+
 // snapshotOf returns the saved state of all of donor's keys, and discards its unsent deltas.
 func snapshotOf(t *testing.T, donor *Table, now int64) (all []Saved) {
 	t.Helper()
@@ -19,18 +22,18 @@ func snapshotOf(t *testing.T, donor *Table, now int64) (all []Saved) {
 // order of time.
 func TestSnapshotIncludesARecentlyRefilledBucket(t *testing.T) {
 	const start = 1000 * second
-	donor, tab := New(Config{Record: true}), New(Config{Record: true})
+	donor, tab := New(Config{Record: keepDeltas}), New(Config{Record: keepDeltas})
 	d := tokenBucket(10, second, 10)
 	l, m := define(t, donor, "a", d), define(t, tab, "a", d)
-	donor.Take(l, 7, start, 5) // full again at 500 ms
-	tab.Take(m, 7, start, 5)   // together, 10 are used
+	donor.Take(l, testKey, start, 5) // full again at 500 ms
+	tab.Take(m, testKey, start, 5)   // together, 10 are used
 	now := int64(start + 600_000_000)
 	saved := snapshotOf(t, donor, now)
 	if len(saved) != 1 {
 		t.Fatalf("got %d keys, want the one that has been full for 100 ms", len(saved))
 	}
 	tab.Merge(m, now, Other{Saved: &saved[0], As: l.Def(), Exact: true})
-	if got := tab.Peek(m, 7, now, 0).Remaining; got != 6 {
+	if got := tab.Peek(m, testKey, now, 0).Remaining; got != 6 {
 		t.Errorf("got %d left, want 6 of 10: 10 were taken, 6 have refilled", got)
 	}
 	if again := snapshotOf(t, donor, start+bucket.FreshFor+600_000_000); len(again) != 0 {
@@ -46,7 +49,7 @@ func TestMergeOfAFullBucketUnderAnotherRate(t *testing.T) {
 	m := define(t, tab, "a", tokenBucket(1_000_000, second, 3_000_000))
 	other := tokenBucket(7, 3*second, 7) // in sevenths of a nanosecond
 	tab.Merge(m, now, Other{Saved: &Saved{Hash: 7, At: now - second, Rem: 6}, As: &other})
-	if got := tab.Take(m, 7, now, 1); !got.OK || got.Remaining != 2_999_999 {
+	if got := tab.Take(m, testKey, now, 1); !got.OK || got.Remaining != 2_999_999 {
 		t.Errorf("got %+v, want 2,999,999 left", got)
 	}
 	checkInvariants(t, tab)
@@ -58,19 +61,19 @@ func TestMergeExactly(t *testing.T) {
 	const now = 1005 * second
 	for name, d := range allAlgorithms(50, 1000*second) {
 		for _, exact := range []bool{false, true} {
-			donor, tab := New(Config{Record: true}), New(Config{Record: true})
+			donor, tab := New(Config{Record: keepDeltas}), New(Config{Record: keepDeltas})
 			l, m := define(t, donor, name, d), define(t, tab, name, d)
-			donor.Take(l, 7, now, 3) // the 9 below, after a refund of 6
-			tab.Take(m, 7, now, 9)
-			tab.Drain(false, discardDelta)
-			tab.Take(m, 7, now, 2)
+			donor.Take(l, testKey, now, 3) // the 9 below, after a refund of 6
+			tab.Take(m, testKey, now, 9)
+			tab.Drain(allDeltas, discardDelta)
+			tab.Take(m, testKey, now, 2)
 			saved := snapshotOf(t, donor, now)
 			tab.Merge(m, now, Other{Saved: &saved[0], As: l.Def(), Exact: exact})
 			want := int64(50 - 9 - 2)
 			if exact {
 				want = 50 - 3 - 2
 			}
-			if got := tab.Peek(m, 7, now, 0).Remaining; got != want {
+			if got := tab.Peek(m, testKey, now, 0).Remaining; got != want {
 				t.Errorf("%s, exact %v: got %d left, want %d", name, exact, got, want)
 			}
 			checkInvariants(t, tab)
@@ -83,18 +86,18 @@ func TestMergeKeepsUnsentInItsWindow(t *testing.T) {
 	const per, now = 10 * second, 1000 * second
 	d := allAlgorithms(50, per)["fixed"]
 	for _, ahead := range []int64{-per, 0, per} {
-		donor, tab := New(Config{Record: true}), New(Config{Record: true})
+		donor, tab := New(Config{Record: keepDeltas}), New(Config{Record: keepDeltas})
 		l, m := define(t, donor, "a", d), define(t, tab, "a", d)
-		donor.Charge(l, 7, now, Row{4, now + max(ahead, 0), per}, 0)
-		tab.Take(m, 7, now, 3)
+		donor.Charge(l, testKey, now, Row{N: 4, Start: now + max(ahead, 0), Per: per}, 0)
+		tab.Take(m, testKey, now, 3)
 		if ahead < 0 {
-			tab.Charge(m, 7, now, Row{2, now + per, per}, 0)
+			tab.Charge(m, testKey, now, Row{N: 2, Start: now + per, Per: per}, 0)
 		}
 		saved := snapshotOf(t, donor, now)
 		tab.Merge(m, now, Other{Saved: &saved[0], As: l.Def(), Exact: true})
 		var got []Row
-		tab.Drain(false, func(_ *Limit, _ uint64, r Row) { got = append(got, r) })
-		if len(got) != 1 || got[0] != (Row{3, now, per}) {
+		tab.Drain(allDeltas, func(_ *Limit, _ uint64, r Row) { got = append(got, r) })
+		if len(got) != 1 || got[0] != (Row{N: 3, Start: now, Per: per}) {
 			t.Errorf("donor %d windows ahead: got %v unsent, want 3 in the current window", ahead/per, got)
 		}
 		checkInvariants(t, tab)
@@ -106,17 +109,17 @@ func TestMergeKeepsUnsentInItsWindow(t *testing.T) {
 func TestMergeGivesBackLast(t *testing.T) {
 	const now = 1005 * second
 	for name, d := range allAlgorithms(50, 1000*second) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		mark := tab.Mark(l, now)
-		o := tab.Nothing(l, 7, now)
+		o := tab.Nothing(l, testKey, now)
 		for _, n := range []int64{-4, 2, 3, 4} {
 			mark.N = n
 			o.More = append(o.More, mark)
 		}
 		o.Exact = true
 		tab.Merge(l, now, o)
-		if got := tab.Peek(l, 7, now, 0).Remaining; got != 45 {
+		if got := tab.Peek(l, testKey, now, 0).Remaining; got != 45 {
 			t.Errorf("%s: got %d left, want 45", name, got)
 		}
 		checkInvariants(t, tab)
@@ -129,13 +132,13 @@ func TestMergeInOrderOfTime(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{})
 	l := define(t, tab, "a", tokenBucket(10, second, 10))
-	o := tab.Nothing(l, 7, now)
+	o := tab.Nothing(l, testKey, now)
 	o.Exact = true
 	for _, ago := range []int64{0, 2 * second, second} {
 		o.More = append(o.More, Row{N: 5, Start: now - ago})
 	}
 	tab.Merge(l, now, o)
-	if got := tab.Peek(l, 7, now, 0).Remaining; got != 5 {
+	if got := tab.Peek(l, testKey, now, 0).Remaining; got != 5 {
 		t.Errorf("got %d left, want 5 of 10", got)
 	}
 }
@@ -149,25 +152,29 @@ func TestMergeOfAnUnknownLimit(t *testing.T) {
 			here, there, more, want int64
 			exact                   bool
 		}{
-			{0, 4, 0, 6, true}, {3, 4, 3, 3, true}, {3, 0, 3, 7, true},
-			{0, 4, 0, 6, false}, {4, 4, 0, 6, false}, {5, 4, 0, 5, false}, {3, 4, 0, 6, false}, {3, 4, 1, 5, false},
+			{there: 4, want: 6, exact: true}, {here: 3, there: 4, more: 3, want: 3, exact: true}, {here: 3, more: 3, want: 7, exact: true},
+			{there: 4, want: 6, exact: false},
+			{here: 4, there: 4, want: 6, exact: false},
+			{here: 5, there: 4, want: 5, exact: false},
+			{here: 3, there: 4, want: 6, exact: false},
+			{here: 3, there: 4, more: 1, want: 5, exact: false},
 		} {
 			donor, tab := New(Config{}), New(Config{})
 			donor.SetWall(wall)
 			tab.SetWall(wall)
 			l, m := learn(t, donor, ID("a"), Def{}), learn(t, tab, ID("a"), Def{})
 			mark := donor.Mark(define(t, donor, "of that kind", d), now)
-			of := func(n int64) Row { return Row{n, mark.Start, mark.Per} }
-			donor.Charge(l, 7, now, of(c.there), 0)
-			tab.Charge(m, 7, now, of(c.here), 0)
-			o := tab.Nothing(m, 7, now)
+			of := func(n int64) Row { return Row{N: n, Start: mark.Start, Per: mark.Per} }
+			donor.Charge(l, testKey, now, of(c.there), 0)
+			tab.Charge(m, testKey, now, of(c.here), 0)
+			o := tab.Nothing(m, testKey, now)
 			for _, s := range snapshotOf(t, donor, now) {
 				o.Saved = &s
 			}
 			o.More, o.Exact = []Row{of(c.more)}, c.exact
 			tab.Merge(m, now, o)
 			define(t, tab, "a", d)
-			if got := tab.Peek(m, 7, now, 0).Remaining; got != c.want {
+			if got := tab.Peek(m, testKey, now, 0).Remaining; got != c.want {
 				t.Errorf("%s, %+v: got %d left, want %d", name, c, got, c.want)
 			}
 			checkInvariants(t, tab)
@@ -184,7 +191,7 @@ func TestMergeOfAnImpossibleRem(t *testing.T) {
 		tab := New(Config{})
 		l := define(t, tab, "a", d)
 		tab.Merge(l, now, Other{Saved: &Saved{Hash: 7, At: now + second/2, Rem: rem}, As: &d, Exact: true})
-		if got := tab.Peek(l, 7, now, 0).Remaining; got != 4 { // 5, less a nanosecond
+		if got := tab.Peek(l, testKey, now, 0).Remaining; got != 4 { // 5, less a nanosecond
 			t.Errorf("Rem %d: got %d left, want 4", rem, got)
 		}
 	}

@@ -25,7 +25,7 @@ func dumpByKey(tab *Table, now int64) map[limitKey]Saved {
 // original, and replicates none of the restored usage.
 func TestDumpAndRestore(t *testing.T) {
 	const now = 1005 * second
-	tab, other := New(Config{Record: true, MaxKeys: 5000}), New(Config{Record: true, MaxKeys: 5000})
+	tab, other := New(Config{Record: keepDeltas, MaxKeys: 5000}), New(Config{Record: keepDeltas, MaxKeys: 5000})
 	limits := map[*Limit]*Limit{}
 	rnd := testkit.Rand(t)
 	for name, d := range allAlgorithms(10, 10*second) {
@@ -42,8 +42,8 @@ func TestDumpAndRestore(t *testing.T) {
 	}
 	unlimited := define(t, tab, "unlimited", Def{Kind: Unlimited})
 	tab.Take(unlimited, 1, now, 1)
-	tab.Charge(learn(t, tab, 9, Def{}), 1, now, Row{5, now, 0}, 0)
-	tab.Drain(false, discardDelta)
+	tab.Charge(learn(t, tab, 9, Def{}), 1, now, Row{N: 5, Start: now}, 0)
+	tab.Drain(allDeltas, discardDelta)
 
 	all := dumpByKey(tab, now)
 	if _, there := all[limitKey{tab.Lookup(ID("fixed")), keyHash(2000)}]; there {
@@ -74,12 +74,12 @@ func TestDumpAndRestore(t *testing.T) {
 
 // A snapshot converts usage to the active definition.
 func TestDumpConverts(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
-	tab.Take(l, 7, 105*second, 6)
+	tab.Take(l, testKey, 105*second, 6)
 	define(t, tab, "x", fixed(10, 10*second))
 	want := Saved{Hash: 7, At: 100 * second, Counts: [3]int64{6}}
-	if got := dumpByKey(tab, 105*second)[limitKey{l, 7}]; !reflect.DeepEqual(got, want) {
+	if got := dumpByKey(tab, 105*second)[limitKey{l, testKey}]; !reflect.DeepEqual(got, want) {
 		t.Errorf("saved %+v, want %+v", got, want)
 	}
 	checkInvariants(t, tab)
@@ -111,15 +111,15 @@ func TestRestoreMergesByMaximum(t *testing.T) {
 		{"log", Saved{Log: []window.Event{{At: 90 * second, N: 9}}}, 6},
 		{"log", Saved{Log: []window.Event{{At: 104 * second, N: 4}, {At: 102 * second, N: 3}, {At: 103 * second, N: -9}}}, 3},
 	} {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, "x", allAlgorithms(10, 10*second)[c.kind])
-		tab.Take(l, 7, now, 4)
-		c.saved.Hash = 7
+		tab.Take(l, testKey, now, 4)
+		c.saved.Hash = testKey
 		tab.Restore(l, now, &c.saved)
-		if got := tab.Peek(l, 7, now, 0).Remaining; got != c.left {
+		if got := tab.Peek(l, testKey, now, 0).Remaining; got != c.left {
 			t.Errorf("%s with %+v: %d remain, want %d", c.kind, c.saved, got, c.left)
 		}
-		if got := flushByKey(tab)[limitKey{l, 7}]; len(got) != 1 {
+		if got := flushByKey(tab)[limitKey{l, testKey}]; len(got) != 1 {
 			t.Errorf("%s: flushed %v, want only the local take of 4", c.kind, got)
 		}
 		checkInvariants(t, tab)
@@ -132,9 +132,9 @@ func TestRestoreOfARecentlyRefilledBucket(t *testing.T) {
 	const now = 1005 * second
 	tab := New(Config{})
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
-	tab.Restore(l, now, &Saved{Hash: 7, At: now - second}) // full since then
-	charge(tab, l, 7, now, 4, now-3*second, math.MaxInt64) // when two were used
-	if got := tab.Peek(l, 7, now, 0).Remaining; got != 7 {
+	tab.Restore(l, now, &Saved{Hash: 7, At: now - second})       // full since then
+	charge(tab, l, testKey, now, 4, now-3*second, math.MaxInt64) // when two were used
+	if got := tab.Peek(l, testKey, now, 0).Remaining; got != 7 {
 		t.Errorf("got %d left, want 7", got)
 	}
 }
@@ -147,8 +147,8 @@ func TestRestoreKeepsANegativeCount(t *testing.T) {
 		tab := New(Config{})
 		l := define(t, tab, name, d)
 		tab.Restore(l, now, &saved)
-		tab.Charge(l, 7, now, Row{10, 1000 * second, 1000 * second}, 0)
-		if got := tab.Peek(l, 7, now, 0).Remaining; name == "fixed" && got != 44 {
+		tab.Charge(l, testKey, now, Row{N: 10, Start: 1000 * second, Per: 1000 * second}, 0)
+		if got := tab.Peek(l, testKey, now, 0).Remaining; name == "fixed" && got != 44 {
 			t.Errorf("%s: got %d left, want 44 of 50", name, got)
 		}
 		tab.Dump(now, func(_ *Limit, s *Saved) {
@@ -164,13 +164,13 @@ func TestRestoreKeepsANegativeCount(t *testing.T) {
 func TestRestoreBehind(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "x", sliding(10, 10*second))
-	tab.Take(l, 7, 105*second, 1)
-	tab.Charge(l, 7, 105*second, Row{2, 110 * second, 10 * second}, 0)
+	tab.Take(l, testKey, 105*second, 1)
+	tab.Charge(l, testKey, 105*second, Row{N: 2, Start: 110 * second, Per: 10 * second}, 0)
 	tab.Restore(l, 105*second, &Saved{Hash: 7, At: 100 * second, Counts: [3]int64{3, 4}})
-	if got := tab.Peek(l, 7, 105*second, 0).Remaining; got != 5 {
+	if got := tab.Peek(l, testKey, 105*second, 0).Remaining; got != 5 {
 		t.Errorf("%d remain, want 10 − 3 − 4/2", got)
 	}
-	if got := tab.Peek(l, 7, 110*second, 0).Remaining; got != 5 {
+	if got := tab.Peek(l, testKey, 110*second, 0).Remaining; got != 5 {
 		t.Errorf("in the next window %d remain, want 10 − 2 − 3", got)
 	}
 }
@@ -189,7 +189,7 @@ func TestRestoreAnything(t *testing.T) {
 		}
 		return int64(rnd.Uint64())
 	}
-	tab := New(Config{Record: true, MaxKeys: 100})
+	tab := New(Config{Record: keepDeltas, MaxKeys: 100})
 	limits := []*Limit{learn(t, tab, 5, Def{}), define(t, tab, "none", Def{Kind: Blocked})}
 	for name, d := range allAlgorithms(7, 13*second) {
 		limits = append(limits, define(t, tab, name, d))
@@ -204,7 +204,7 @@ func TestRestoreAnything(t *testing.T) {
 		if got := tab.Take(l, k.Hash, now, 1); got.Remaining < 0 || got.Remaining > 7 || got.OK == (got.RetryAfter > 0) {
 			t.Fatalf("after restoring %+v: got %+v, want 0 to 7 remaining, and a wait only if denied", k, got)
 		}
-		tab.Drain(false, discardDelta)
+		tab.Drain(allDeltas, discardDelta)
 	}
 	checkInvariants(t, tab)
 }

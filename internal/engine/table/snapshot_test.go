@@ -14,7 +14,7 @@ import (
 func TestCutAndMerge(t *testing.T) {
 	const now = 1005 * second
 	for _, keys := range []int{1000, 200_000} { // one shard, and many
-		tab, other := New(Config{Record: true, MaxKeys: keys}), New(Config{Record: true, MaxKeys: 3000})
+		tab, other := New(Config{Record: keepDeltas, MaxKeys: keys}), New(Config{Record: keepDeltas, MaxKeys: 3000})
 		rnd := testkit.Rand(t)
 		hashes := make([]uint64, 200)
 		for i := range hashes {
@@ -27,7 +27,7 @@ func TestCutAndMerge(t *testing.T) {
 		unknown := learn(t, tab, 9, Def{})
 		limits[unknown] = learn(t, other, 9, Def{})
 		for _, h := range hashes {
-			tab.Charge(unknown, h, now, Row{5, now, 0}, 0)
+			tab.Charge(unknown, h, now, Row{N: 5, Start: now}, 0)
 		}
 		taken, flushed := map[limitKey]int64{}, map[limitKey]int64{}
 		take := func(tab *Table, l *Limit, h uint64) {
@@ -41,7 +41,7 @@ func TestCutAndMerge(t *testing.T) {
 				take(tab, l, h)
 			}
 		}
-		tab.Drain(true, countFlushed)
+		tab.Drain(urgentDeltas, countFlushed)
 		const chunks = 16
 		for c := range uint64(chunks) {
 			for l := range limits { // of keys in earlier and later chunks
@@ -61,7 +61,7 @@ func TestCutAndMerge(t *testing.T) {
 			})
 			checkInvariants(t, tab)
 		}
-		tab.Drain(false, func(l *Limit, h uint64, r Row) {
+		tab.Drain(allDeltas, func(l *Limit, h uint64, r Row) {
 			countFlushed(l, h, r)
 			other.Charge(limits[l], h, now, r, bucket.Never)
 		})
@@ -89,23 +89,23 @@ func TestCutAndMerge(t *testing.T) {
 func TestMergeAddsDeltasThatTheDonorLacks(t *testing.T) {
 	const now = 1005 * second
 	for name, d := range allAlgorithms(50, 1000*second) {
-		donor, tab := New(Config{Record: true}), New(Config{Record: true})
+		donor, tab := New(Config{Record: keepDeltas}), New(Config{Record: keepDeltas})
 		l, m := define(t, donor, name, d), define(t, tab, name, d)
-		donor.Take(l, 7, now, 10) // includes 4 that it received from tab
-		tab.Take(m, 7, now, 4+3)
+		donor.Take(l, testKey, now, 10) // includes 4 that it received from tab
+		tab.Take(m, testKey, now, 4+3)
 		var more []Row
-		tab.Drain(false, func(_ *Limit, _ uint64, r Row) { r.N -= 4; more = append(more, r) })
-		tab.Take(m, 7, now, 2)
+		tab.Drain(allDeltas, func(_ *Limit, _ uint64, r Row) { r.N -= 4; more = append(more, r) })
+		tab.Take(m, testKey, now, 2)
 		merge := func() {
 			donor.Cut(now, 0, math.MaxUint64, discardDelta, func(_ *Limit, s *Saved) { tab.Merge(m, now, Other{Saved: s, As: l.Def(), More: more}) })
 		}
 		for range 2 {
 			merge()
-			if got, want := tab.Peek(m, 7, now, 0).Remaining, int64(50-10-3-2); got != want {
+			if got, want := tab.Peek(m, testKey, now, 0).Remaining, int64(50-10-3-2); got != want {
 				t.Errorf("%s: got %d left, want %d", name, got, want)
 			}
 		}
-		all, _, _ := flushDeltas(tab, false)
+		all, _, _ := flushDeltas(tab, allDeltas)
 		if len(all) != 1 || all[0].n != 2 {
 			t.Errorf("%s: got %v unsent, want 2 events", name, all)
 		}
@@ -120,9 +120,9 @@ func TestMergeAcrossDefinitions(t *testing.T) {
 		for to, e := range allAlgorithms(40, 990*second) {
 			donor, tab := New(Config{}), New(Config{})
 			l, m := define(t, donor, "a", d), define(t, tab, "a", e)
-			donor.Take(l, 7, now, 10)
+			donor.Take(l, testKey, now, 10)
 			donor.Cut(now, 0, math.MaxUint64, discardDelta, func(_ *Limit, s *Saved) { tab.Merge(m, now, Other{Saved: s, As: l.Def()}) })
-			if got := tab.Peek(m, 7, now, 0).Remaining; got < 29 || got > 31 {
+			if got := tab.Peek(m, testKey, now, 0).Remaining; got < 29 || got > 31 {
 				t.Errorf("%s to %s: got %d left, want about 30", from, to, got)
 			}
 			checkInvariants(t, tab)
@@ -135,16 +135,16 @@ func TestMergeAcrossDefinitions(t *testing.T) {
 // then the refund too.
 func TestCutFlushesSpilledDeltas(t *testing.T) {
 	const now = 1000 * second
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "a", allAlgorithms(50, 1000*second)["log"])
 	mark := tab.Mark(l, now)
-	tab.Take(l, 7, now, 3)
-	tab.Drain(false, discardDelta)
-	tab.Refund(l, 7, now+1, 3, mark)
+	tab.Take(l, testKey, now, 3)
+	tab.Drain(allDeltas, discardDelta)
+	tab.Refund(l, testKey, now+1, 3, mark)
 	tab.Sweep(now+2, 1<<16, nil)
 	flushed := int64(0)
 	tab.Cut(now+3, 0, math.MaxUint64, func(_ *Limit, _ uint64, r Row) { flushed += r.N }, func(*Limit, *Saved) { t.Error("the snapshot has a key, want none") })
-	tab.Drain(false, func(_ *Limit, _ uint64, r Row) { t.Errorf("flushed %+v after the snapshot, want nothing", r) })
+	tab.Drain(allDeltas, func(_ *Limit, _ uint64, r Row) { t.Errorf("flushed %+v after the snapshot, want nothing", r) })
 	if flushed != -3 {
 		t.Errorf("the snapshot flushed %d events, want -3", flushed)
 	}
@@ -154,7 +154,7 @@ func TestCutFlushesSpilledDeltas(t *testing.T) {
 // Keys finds every key of a range once, including idle ones.
 func TestKeys(t *testing.T) {
 	for _, maxKeys := range []int{1000, 200_000} { // one shard, and many
-		tab := New(Config{Record: true, MaxKeys: maxKeys})
+		tab := New(Config{Record: keepDeltas, MaxKeys: maxKeys})
 		a, b := define(t, tab, "a", tokenBucket(50, second, 50)), define(t, tab, "b", fixed(50, second))
 		rnd := testkit.Rand(t)
 		const first, last = 1 << 62, 1<<63 + 5
@@ -186,7 +186,7 @@ func TestKeys(t *testing.T) {
 func TestMergeOfNothing(t *testing.T) {
 	const now = 1005 * second
 	for name, d := range allAlgorithms(50, 1000*second) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		charge(tab, l, 7, now, 10, now, math.MaxInt64)
 		tab.Take(l, 7, now, 2)
@@ -198,7 +198,7 @@ func TestMergeOfNothing(t *testing.T) {
 		o.More, o.Exact = []Row{{N: 3, Start: now}}, true
 		if d.Kind == Window {
 			f := l.current.Load().frameAt(tab.Wall(now))
-			o.More = []Row{{3, f.From, f.To - f.From}}
+			o.More = []Row{{N: 3, Start: f.From, Per: f.To - f.From}}
 		}
 		for range 2 {
 			tab.Merge(l, now, o)
@@ -218,7 +218,7 @@ func TestMergeOfNothing(t *testing.T) {
 	}
 	tab := New(Config{})
 	u := learn(t, tab, 9, Def{})
-	tab.Charge(u, 7, now, Row{5, now, 0}, 0)
+	tab.Charge(u, 7, now, Row{N: 5, Start: now}, 0)
 	o := tab.Nothing(u, 7, now)
 	o.Exact = true
 	tab.Merge(u, now, o)
@@ -235,17 +235,17 @@ func TestMergeAddsDeltasThatThisNodeLacks(t *testing.T) {
 		for _, here := range []int64{20, 5} {
 			donor, tab := New(Config{}), New(Config{})
 			l, m := define(t, donor, name, d), define(t, tab, name, d)
-			donor.Take(l, 7, now, 6+8) // 8 of it held
-			tab.Take(m, 7, now, here)
+			donor.Take(l, testKey, now, 6+8) // 8 of it held
+			tab.Take(m, testKey, now, here)
 			lack := []Row{{N: 8, Start: now}}
 			if d.Kind == Window {
 				f := m.current.Load().frameAt(tab.Wall(now))
-				lack = []Row{{8, f.From, f.To - f.From}}
+				lack = []Row{{N: 8, Start: f.From, Per: f.To - f.From}}
 			}
 			donor.Cut(now, 0, math.MaxUint64, discardDelta, func(_ *Limit, s *Saved) {
 				tab.Merge(m, now, Other{Saved: s, As: l.Def(), Lack: lack})
 			})
-			if got, want := tab.Peek(m, 7, now, 0).Remaining, 50-max(here, 6)-8; got != want {
+			if got, want := tab.Peek(m, testKey, now, 0).Remaining, 50-max(here, 6)-8; got != want {
 				t.Errorf("%s: got %d left with %d here, want %d", name, got, here, want)
 			}
 		}

@@ -12,16 +12,16 @@ import (
 
 // If the second of two limits denies a request, the first consumes and replicates nothing.
 func TestDeniedTakeAllConsumesNothing(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	a, b := define(t, tab, "a", tokenBucket(1, second, 5)), define(t, tab, "b", tokenBucket(1, second, 2))
 	tab.Take(b, 8, 0, 2)
-	flushDeltas(tab, false)
+	flushDeltas(tab, allDeltas)
 	into := make([]Result, 2)
 	for range 3 {
-		if tab.TakeAll([]Ask{{a, 7, 1}, {b, 8, 1}}, 0, into) {
+		if tab.TakeAll([]Ask{{Limit: a, Hash: 7, N: 1}, {Limit: b, Hash: 8, N: 1}}, 0, into) {
 			t.Error("TakeAll was allowed, want a denial")
 		}
-		want := []Result{{true, 5, 0, 0}, {false, 0, second, 2 * second}}
+		want := []Result{{OK: true, Remaining: 5}, {OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 2 * second}}
 		if !slices.Equal(into, want) {
 			t.Errorf("results %v, want %v", into, want)
 		}
@@ -29,7 +29,7 @@ func TestDeniedTakeAllConsumesNothing(t *testing.T) {
 	if got := tab.Stats().Keys; got != 1 {
 		t.Errorf("%d keys, want 1", got)
 	}
-	if all, _, _ := flushDeltas(tab, false); len(all) > 0 {
+	if all, _, _ := flushDeltas(tab, allDeltas); len(all) > 0 {
 		t.Errorf("flushed %v, want none", all)
 	}
 	if allowed, denied := a.Counts(); allowed != 0 || denied != 0 {
@@ -56,46 +56,112 @@ func TestTakeAll(t *testing.T) {
 		want []Result
 		left []int64 // remaining afterwards, of keys 7 to 9 under a, and 7 under b
 	}{
-		"none":      {nil, true, nil, []int64{10, 10, 10, 5}},
-		"one":       {[]take{{0, 7, 3}}, true, []Result{{true, 7, 0, 3 * second}}, []int64{7, 10, 10, 5}},
-		"order":     {[]take{{0, 9, 1}, {1, 7, 2}, {0, 7, 3}}, true, []Result{{true, 9, 0, second}, {true, 3, 0, 2 * second}, {true, 7, 0, 3 * second}}, []int64{7, 10, 9, 3}},
-		"add up":    {[]take{{0, 7, 3}, {1, 7, 1}, {0, 7, 4}}, true, []Result{{true, 7, 0, 3 * second}, {true, 4, 0, second}, {true, 3, 0, 7 * second}}, []int64{3, 10, 10, 4}},
-		"too many":  {[]take{{0, 7, 6}, {0, 7, 4}, {0, 7, 1}}, false, []Result{{true, 10, 0, 0}, {true, 10, 0, 0}, {false, 10, never, 0}}, []int64{10, 10, 10, 5}},
-		"peeks":     {[]take{{0, 7, 0}, {0, 8, 2}, {0, 8, 0}}, true, []Result{{true, 10, 0, 0}, {true, 8, 0, 2 * second}, {true, 8, 0, 2 * second}}, []int64{10, 8, 10, 5}},
-		"unlimited": {[]take{{2, 7, most}, {0, 7, 1}}, true, []Result{{true, most, 0, 0}, {true, 9, 0, second}}, []int64{9, 10, 10, 5}},
-		"blocked":   {[]take{{0, 7, 1}, {3, 7, 1}, {2, 7, 1}}, false, []Result{{true, 10, 0, 0}, {false, 0, never, 0}, {true, most, 0, 0}}, []int64{10, 10, 10, 5}},
-		"unknown":   {[]take{{4, 7, 1}, {0, 7, 1}}, false, []Result{{false, 0, never, 0}, {true, 10, 0, 0}}, []int64{10, 10, 10, 5}},
-		"overflow":  {[]take{{0, 7, most}, {0, 7, most}}, false, []Result{{false, 10, never, 0}, {false, 10, never, 0}}, []int64{10, 10, 10, 5}},
-		"negative":  {[]take{{0, 7, -1}, {0, 8, 1}}, true, []Result{{true, 10, 0, 0}, {true, 9, 0, second}}, []int64{10, 9, 10, 5}},
+		"none": {asks: nil, ok: true, want: nil, left: []int64{10, 10, 10, 5}},
+		"one": {
+			asks: []take{{limit: 0, hash: 7, n: 3}}, ok: true,
+			want: []Result{{OK: true, Remaining: 7, ResetAfter: 3 * second}}, left: []int64{7, 10, 10, 5},
+		},
+		"order": {
+			asks: []take{{limit: 0, hash: 9, n: 1}, {limit: 1, hash: 7, n: 2}, {limit: 0, hash: 7, n: 3}}, ok: true,
+			want: []Result{
+				{OK: true, Remaining: 9, ResetAfter: second},
+				{OK: true, Remaining: 3, ResetAfter: 2 * second},
+				{OK: true, Remaining: 7, ResetAfter: 3 * second},
+			},
+			left: []int64{7, 10, 9, 3},
+		},
+		"add up": {
+			asks: []take{{limit: 0, hash: 7, n: 3}, {limit: 1, hash: 7, n: 1}, {limit: 0, hash: 7, n: 4}}, ok: true,
+			want: []Result{
+				{OK: true, Remaining: 7, ResetAfter: 3 * second},
+				{OK: true, Remaining: 4, ResetAfter: second},
+				{OK: true, Remaining: 3, ResetAfter: 7 * second},
+			},
+			left: []int64{3, 10, 10, 4},
+		},
+		"too many": {
+			asks: []take{{limit: 0, hash: 7, n: 6}, {limit: 0, hash: 7, n: 4}, {limit: 0, hash: 7, n: 1}}, ok: false,
+			want: []Result{{OK: true, Remaining: 10}, {OK: true, Remaining: 10}, {OK: false, Remaining: 10, RetryAfter: never}},
+			left: []int64{10, 10, 10, 5},
+		},
+		"peeks": {
+			asks: []take{{limit: 0, hash: 7, n: 0}, {limit: 0, hash: 8, n: 2}, {limit: 0, hash: 8, n: 0}}, ok: true,
+			want: []Result{
+				{OK: true, Remaining: 10},
+				{OK: true, Remaining: 8, ResetAfter: 2 * second},
+				{OK: true, Remaining: 8, ResetAfter: 2 * second},
+			},
+			left: []int64{10, 8, 10, 5},
+		},
+		"unlimited": {
+			asks: []take{{limit: 2, hash: 7, n: most}, {limit: 0, hash: 7, n: 1}}, ok: true,
+			want: []Result{{OK: true, Remaining: most}, {OK: true, Remaining: 9, ResetAfter: second}},
+			left: []int64{9, 10, 10, 5},
+		},
+		"blocked": {
+			asks: []take{{limit: 0, hash: 7, n: 1}, {limit: 3, hash: 7, n: 1}, {limit: 2, hash: 7, n: 1}}, ok: false,
+			want: []Result{{OK: true, Remaining: 10}, {OK: false, Remaining: 0, RetryAfter: never}, {OK: true, Remaining: most}},
+			left: []int64{10, 10, 10, 5},
+		},
+		"unknown": {
+			asks: []take{{limit: 4, hash: 7, n: 1}, {limit: 0, hash: 7, n: 1}}, ok: false,
+			want: []Result{{OK: false, Remaining: 0, RetryAfter: never}, {OK: true, Remaining: 10}},
+			left: []int64{10, 10, 10, 5},
+		},
+		"overflow": {
+			asks: []take{{limit: 0, hash: 7, n: most}, {limit: 0, hash: 7, n: most}}, ok: false,
+			want: []Result{{OK: false, Remaining: 10, RetryAfter: never}, {OK: false, Remaining: 10, RetryAfter: never}},
+			left: []int64{10, 10, 10, 5},
+		},
+		"negative": {
+			asks: []take{{limit: 0, hash: 7, n: -1}, {limit: 0, hash: 8, n: 1}}, ok: true,
+			want: []Result{{OK: true, Remaining: 10}, {OK: true, Remaining: 9, ResetAfter: second}},
+			left: []int64{10, 9, 10, 5},
+		},
 		"more than eight": {
-			slices.Repeat([]take{{0, 7, 1}}, 10), true,
-			[]Result{{true, 9, 0, second}, {true, 8, 0, 2 * second}, {true, 7, 0, 3 * second}, {true, 6, 0, 4 * second}, {true, 5, 0, 5 * second},
-				{true, 4, 0, 6 * second}, {true, 3, 0, 7 * second}, {true, 2, 0, 8 * second}, {true, 1, 0, 9 * second}, {true, 0, 0, 10 * second}},
-			[]int64{0, 10, 10, 5},
+			asks: slices.Repeat([]take{{limit: 0, hash: 7, n: 1}}, 10), ok: true,
+			want: []Result{
+				{OK: true, Remaining: 9, ResetAfter: second},
+				{OK: true, Remaining: 8, ResetAfter: 2 * second},
+				{OK: true, Remaining: 7, ResetAfter: 3 * second},
+				{OK: true, Remaining: 6, ResetAfter: 4 * second},
+				{OK: true, Remaining: 5, ResetAfter: 5 * second},
+				{OK: true, Remaining: 4, ResetAfter: 6 * second},
+				{OK: true, Remaining: 3, ResetAfter: 7 * second},
+				{OK: true, Remaining: 2, ResetAfter: 8 * second},
+				{OK: true, Remaining: 1, ResetAfter: 9 * second},
+				{OK: true, Remaining: 0, ResetAfter: 10 * second},
+			},
+			left: []int64{0, 10, 10, 5},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			limits := []*Limit{
 				define(t, tab, "a", tokenBucket(1, second, 10)), define(t, tab, "b", tokenBucket(1, second, 5)),
 				define(t, tab, "c", Def{Kind: Unlimited}), define(t, tab, "d", Def{Kind: Blocked}), learn(t, tab, 5, Def{}),
 			}
 			asks := make([]Ask, len(c.asks))
 			for i, a := range c.asks {
-				asks[i] = Ask{limits[a.limit], a.hash, a.n}
+				asks[i] = Ask{Limit: limits[a.limit], Hash: a.hash, N: a.n}
 			}
 			into := make([]Result, len(asks))
 			if ok := tab.TakeAll(asks, 0, into); ok != c.ok || !slices.Equal(into, c.want) {
 				t.Errorf("got %v %v\nwant %v %v", ok, into, c.ok, c.want)
 			}
 			left := []int64{}
-			for _, a := range []Ask{{limits[0], 7, 0}, {limits[0], 8, 0}, {limits[0], 9, 0}, {limits[1], 7, 0}} {
+			for _, a := range []Ask{
+				{Limit: limits[0], Hash: 7, N: 0},
+				{Limit: limits[0], Hash: 8, N: 0},
+				{Limit: limits[0], Hash: 9, N: 0},
+				{Limit: limits[1], Hash: 7, N: 0},
+			} {
 				left = append(left, tab.Peek(a.Limit, a.Hash, 0, 0).Remaining)
 			}
 			if !slices.Equal(left, c.left) {
 				t.Errorf("then remain %v, want %v", left, c.left)
 			}
-			if all, _, _ := flushDeltas(tab, false); !c.ok && len(all) > 0 {
+			if all, _, _ := flushDeltas(tab, allDeltas); !c.ok && len(all) > 0 {
 				t.Errorf("flushed %v after a denial, want nothing", all)
 			}
 			checkInvariants(t, tab)
@@ -109,7 +175,7 @@ func TestTakeAllResultsMatchUsage(t *testing.T) {
 	testkit.Long(t)
 	for seed := range testkit.Seeds(t, 6) {
 		rnd := rand.New(rand.NewPCG(seed, 9))
-		cfg := Config{Record: true, MaxKeys: 30}
+		cfg := Config{Record: keepDeltas, MaxKeys: 30}
 		if seed%2 == 0 {
 			cfg.MaxKeys = 5000
 		}
@@ -124,7 +190,7 @@ func TestTakeAllResultsMatchUsage(t *testing.T) {
 			want := make([]int64, len(asks))
 			for i := range asks {
 				l := limits[rnd.IntN(2)]
-				asks[i] = Ask{l, l.Hash(string(rune(rnd.IntN(100)))), rnd.Int64N(3)}
+				asks[i] = Ask{Limit: l, Hash: l.Hash(string(rune(rnd.IntN(100)))), N: rnd.Int64N(3)}
 			}
 			ok := tab.TakeAll(asks, now, into)
 			for i, a := range asks {
@@ -152,7 +218,7 @@ func TestTakeAllResultsMatchUsage(t *testing.T) {
 				tab.Drain(rnd.IntN(2) == 0, emit)
 			}
 		}
-		tab.Drain(false, emit)
+		tab.Drain(allDeltas, emit)
 		if flushed != sum {
 			t.Errorf("seed %d: flushed %d events, want the %d taken", seed, flushed, sum)
 		}
@@ -168,15 +234,15 @@ func TestTakeAllResultsMatchUsage(t *testing.T) {
 func TestTakeAllFastAgainstGeneral(t *testing.T) {
 	for name, d := range allAlgorithms(40, 40*second) {
 		rnd := testkit.Rand(t)
-		fast := define(t, New(Config{Record: true, MaxKeys: 4000}), "x", d)
-		general := define(t, New(Config{Record: true, MaxKeys: 4000}), "x", d)
+		fast := define(t, New(Config{Record: keepDeltas, MaxKeys: 4000}), "x", d)
+		general := define(t, New(Config{Record: keepDeltas, MaxKeys: 4000}), "x", d)
 		now := int64(0)
 		for step := range 5000 {
 			now += rnd.Int64N(second)
 			var a, b []Ask
 			for range 1 + rnd.IntN(maxFastTakes) {
 				hash, n := keyHash(rnd.IntN(5)), max(rnd.Int64N(3), 1)
-				a, b = append(a, Ask{fast, hash, n}), append(b, Ask{general, hash, n})
+				a, b = append(a, Ask{Limit: fast, Hash: hash, N: n}), append(b, Ask{Limit: general, Hash: hash, N: n})
 			}
 			var got, want [maxFastTakes]Result
 			fast.table.TakeAll(a, now, got[:])

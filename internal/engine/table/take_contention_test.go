@@ -8,7 +8,7 @@ import (
 // A yield is refill that this node leaves to its peers. Snapshots and comparisons do not count it
 // as usage, because another node could never undo it.
 func TestYieldStaysLocal(t *testing.T) {
-	tab := New(Config{Record: true, MaxKeys: 3000})
+	tab := New(Config{Record: keepDeltas, MaxKeys: 3000})
 	l, hash := define(t, tab, "a", tokenBucket(100, second, 100)), keyHash(1)
 	tab.Take(l, hash, 0, 100)
 	tab.Watch(Key{l, hash}, 0, func(Contention) (int64, bool) { return second / 2, true })

@@ -15,7 +15,7 @@ import (
 // cachedHourlyKey returns a table with a key in the deny cache. Its bucket of 10 per hour is empty
 // at time 0.
 func cachedHourlyKey(t *testing.T) (tab *Table, l *Limit, hash uint64, s *shard) {
-	tab = New(Config{Record: true, MaxKeys: 1000})
+	tab = New(Config{Record: keepDeltas, MaxKeys: 1000})
 	l = define(t, tab, "x", tokenBucket(10, hour, 10))
 	hash = l.Hash("ann")
 	s = tab.shard(hash)
@@ -100,7 +100,7 @@ func TestDenialsDuringRefunds(t *testing.T) {
 // cachedKey returns a table in which key 7 was denied often enough to be cached. Its bucket of 10
 // is empty at time 0, and refills one event a second.
 func cachedKey(t *testing.T) (tab *Table, l *Limit, s *shard) {
-	tab = New(Config{Record: true})
+	tab = New(Config{Record: keepDeltas})
 	l = define(t, tab, "x", tokenBucket(1, second, 10))
 	s = tab.shard(7)
 	tab.Take(l, 7, 0, 10)
@@ -128,19 +128,28 @@ func TestDenyCache(t *testing.T) {
 		now, n int64
 		stays  bool // the cache is still valid after the take
 	}{
-		{"nothing", func(*Table, *Limit) {}, 5, 1, true},
-		{"more than is left", func(*Table, *Limit) {}, 3 * second, 4, true},
-		{"more than the burst", func(*Table, *Limit) {}, 5, 11, true},
-		{"the last nanosecond", func(*Table, *Limit) {}, second - 1, 1, true},
-		{"time", func(*Table, *Limit) {}, second, 1, false},
-		{"a charge", func(tab *Table, l *Limit) { charge(tab, l, 7, 1, 3, 0, 100*second) }, 5, 1, false},
-		{"a charge of another key", func(tab *Table, l *Limit) { charge(tab, l, 8, 1, 3, 0, 100*second) }, 5, 1, false},
-		{"a refund", func(tab *Table, l *Limit) { tab.Refund(l, 7, 1, 3, Row{}) }, 5, 1, false},
-		{"a ban", func(tab *Table, l *Limit) { _ = tab.Ban(l, 7, 1, 99*second) }, 5, 1, false},
-		{"a flush", func(tab *Table, l *Limit) { tab.Drain(false, discardDelta) }, 5, 1, false},
-		{"a sweep", func(tab *Table, l *Limit) { tab.Sweep(1, len(tab.shards), nil) }, 5, 1, false},
-		{"a TakeAll", func(tab *Table, l *Limit) { tab.TakeAll([]Ask{{l, 7, 1}, {l, 8, 1}}, 1, make([]Result, 2)) }, 5, 1, false},
-		{"another key", func(tab *Table, l *Limit) { tab.Take(l, 8, 1, 1) }, 5, 1, false},
+		{name: "nothing", change: func(*Table, *Limit) {}, now: 5, n: 1, stays: true},
+		{name: "more than is left", change: func(*Table, *Limit) {}, now: 3 * second, n: 4, stays: true},
+		{name: "more than the burst", change: func(*Table, *Limit) {}, now: 5, n: 11, stays: true},
+		{name: "the last nanosecond", change: func(*Table, *Limit) {}, now: second - 1, n: 1, stays: true},
+		{name: "time", change: func(*Table, *Limit) {}, now: second, n: 1, stays: false},
+		{name: "a charge", change: func(tab *Table, l *Limit) { charge(tab, l, 7, 1, 3, 0, 100*second) }, now: 5, n: 1, stays: false},
+		{
+			name: "a charge of another key", change: func(tab *Table, l *Limit) { charge(tab, l, 8, 1, 3, 0, 100*second) },
+			now: 5, n: 1, stays: false,
+		},
+		{name: "a refund", change: func(tab *Table, l *Limit) { tab.Refund(l, 7, 1, 3, Row{}) }, now: 5, n: 1, stays: false},
+		{name: "a ban", change: func(tab *Table, l *Limit) { _ = tab.Ban(l, 7, 1, 99*second) }, now: 5, n: 1, stays: false},
+		{name: "a flush", change: func(tab *Table, l *Limit) { tab.Drain(allDeltas, discardDelta) }, now: 5, n: 1, stays: false},
+		{name: "a sweep", change: func(tab *Table, l *Limit) { tab.Sweep(1, len(tab.shards), nil) }, now: 5, n: 1, stays: false},
+		{
+			name: "a TakeAll",
+			change: func(tab *Table, l *Limit) {
+				tab.TakeAll([]Ask{{Limit: l, Hash: 7, N: 1}, {Limit: l, Hash: 8, N: 1}}, 1, make([]Result, 2))
+			},
+			now: 5, n: 1, stays: false,
+		},
+		{name: "another key", change: func(tab *Table, l *Limit) { tab.Take(l, 8, 1, 1) }, now: 5, n: 1, stays: false},
 	} {
 		tab, l, s := cachedKey(t)
 		if tab.shard(8) != s {
@@ -211,7 +220,7 @@ func TestDenyCacheConcurrent(t *testing.T) {
 
 func testDenyCacheConcurrent(t *testing.T, d Def) {
 	const takers, each = 4, 20_000
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", d)
 	var all sync.WaitGroup
 	var taken [takers]int64
@@ -263,8 +272,8 @@ func TestDenyCacheAgainstLockedPath(t *testing.T) {
 	seed := testkit.Seed(t)
 	for i, base := range defs {
 		rnd := rand.New(rand.NewPCG(seed, uint64(i)))
-		cached := define(t, New(Config{Record: true, MaxKeys: 100}), "x", base)
-		locked := define(t, New(Config{Record: true, MaxKeys: 100}), "x", base)
+		cached := define(t, New(Config{Record: keepDeltas, MaxKeys: 100}), "x", base)
+		locked := define(t, New(Config{Record: keepDeltas, MaxKeys: 100}), "x", base)
 		var now, retry int64
 		const steps = 30_000
 		for step := range steps {

@@ -5,30 +5,33 @@ import (
 	"testing"
 )
 
+// A mark is a Row that holds the time or window in which a take counted, so that a refund or delta can name
+// it.
+
 // Spend consumes events that a store has allowed, even beyond the limit. They are replicated once,
 // and later takes wait until the debt is repaid.
 func TestSpendIsNeverDenied(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, d)
 			now := 100 * second
-			if r := tab.Spend(l, 7, now, 4, true); !r.OK || r.Remaining != 6 {
+			if r := tab.Spend(l, testKey, now, 4, true); !r.OK || r.Remaining != 6 {
 				t.Errorf("4 of 10: got %+v, want OK and 6 remaining", r)
 			}
-			if r := tab.Spend(l, 7, now, 9, true); !r.OK || r.Remaining != 0 || r.RetryAfter != 0 {
+			if r := tab.Spend(l, testKey, now, 9, true); !r.OK || r.Remaining != 0 || r.RetryAfter != 0 {
 				t.Errorf("9 more: got %+v, want none left, and OK", r)
 			}
-			if used, ban := tab.Used(l, 7, now); used != 13 || ban != 0 {
+			if used, ban := tab.Used(l, testKey, now); used != 13 || ban != 0 {
 				t.Errorf("got %d used, banned %d, want 13", used, ban)
 			}
 			if got := l.Exceeded(); got != 3 {
 				t.Errorf("exceeded by %d, want 3", got)
 			}
-			if got := flushByKey(tab)[limitKey{l, 7}]; !maps.Equal(got, map[Row]int64{tab.Mark(l, now): 13}) {
+			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{tab.Mark(l, now): 13}) {
 				t.Errorf("flushed %v, want 13 events", got)
 			}
-			if r := tab.Take(l, 7, now, 1); r.OK || r.RetryAfter <= 0 || !tab.Take(l, 7, now+r.RetryAfter, 1).OK {
+			if r := tab.Take(l, testKey, now, 1); r.OK || r.RetryAfter <= 0 || !tab.Take(l, testKey, now+r.RetryAfter, 1).OK {
 				t.Errorf("a take in debt: got %+v, want a denial, and success after its RetryAfter", r)
 			}
 			if allowed, denied := l.Counts(); allowed != 14 || denied != 1 {
@@ -42,21 +45,21 @@ func TestSpendIsNeverDenied(t *testing.T) {
 // A fail-open fallback spends beyond the limit and relies on Used to report a ban.
 func TestSpendThenBan(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		now := 100 * second
 		for range 2 {
-			if r := tab.Spend(l, 7, now, 8, true); !r.OK || r.RetryAfter != 0 {
+			if r := tab.Spend(l, testKey, now, 8, true); !r.OK || r.RetryAfter != 0 {
 				t.Errorf("%s: got %+v, want 8 events", name, r)
 			}
 		}
-		if err := tab.Ban(l, 7, now, now+second); err != nil {
+		if err := tab.Ban(l, testKey, now, now+second); err != nil {
 			t.Fatal(err)
 		}
-		if r := tab.Take(l, 7, now, 1); r.OK || r.RetryAfter < second {
+		if r := tab.Take(l, testKey, now, 1); r.OK || r.RetryAfter < second {
 			t.Errorf("%s: got %+v of a banned key, want a denial", name, r)
 		}
-		if used, ban := tab.Used(l, 7, now); used != 16 || ban != second {
+		if used, ban := tab.Used(l, testKey, now); used != 16 || ban != second {
 			t.Errorf("%s: %d used, banned for %d, want 16 and a second", name, used, ban)
 		}
 		if allowed, denied := l.Counts(); allowed != 16 || denied != 1 {
@@ -69,10 +72,10 @@ func TestSpendThenBan(t *testing.T) {
 // Spend can leave no delta to flush. Holds need that, because they are replicated separately.
 func TestSpendWithoutReplication(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		tab.Spend(l, 7, 100*second, 4, false)
-		tab.Spend(l, 7, 100*second, 40, false)
+		tab.Spend(l, testKey, 100*second, 4, false)
+		tab.Spend(l, testKey, 100*second, 40, false)
 		if got := flushByKey(tab); len(got) != 0 {
 			t.Errorf("%s: flushed %v, want nothing", name, got)
 		}
@@ -83,14 +86,14 @@ func TestSpendWithoutReplication(t *testing.T) {
 // A refund is subtracted from the whole usage, including the part beyond the limit.
 func TestSpendAndRefund(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		mark := tab.Mark(l, 100*second)
-		tab.Spend(l, 7, 100*second, 15, true)
-		if got := tab.Refund(l, 7, 100*second, 6, mark); got != 6 {
+		tab.Spend(l, testKey, 100*second, 15, true)
+		if got := tab.Refund(l, testKey, 100*second, 6, mark); got != 6 {
 			t.Errorf("%s: refunded %d, want 6", name, got)
 		}
-		if used, _ := tab.Used(l, 7, 100*second); used != 9 {
+		if used, _ := tab.Used(l, testKey, 100*second); used != 9 {
 			t.Errorf("%s: %d used, want 9", name, used)
 		}
 		checkInvariants(t, tab)
@@ -100,7 +103,7 @@ func TestSpendAndRefund(t *testing.T) {
 // Spend uses the overflow entry for a key that does not fit. Under a blocked limit, it succeeds and
 // keeps no usage.
 func TestSpendWhereThereIsNoEntry(t *testing.T) {
-	tab := New(Config{MaxKeys: 1, Record: true})
+	tab := New(Config{MaxKeys: 1, Record: keepDeltas})
 	l := define(t, tab, "a", tokenBucket(10, 10*second, 10))
 	tab.Spend(l, 1, 0, 10, true)
 	tab.Spend(l, 2, 0, 3, true)
@@ -119,25 +122,25 @@ func TestSpendWhereThereIsNoEntry(t *testing.T) {
 // TakeBelow takes up to its threshold, and past it changes nothing.
 func TestTakeBelow(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
-		tab := New(Config{Record: true})
+		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		now := 100 * second
-		if r, used, ok := tab.TakeBelow(l, 7, now, 8, 8); !ok || !r.OK || used != 0 || r.Remaining != 2 {
+		if r, used, ok := tab.TakeBelow(l, testKey, now, 8, 8); !ok || !r.OK || used != 0 || r.Remaining != 2 {
 			t.Errorf("%s: got %+v, %d, %v, want 8 events", name, r, used, ok)
 		}
-		if r, used, ok := tab.TakeBelow(l, 7, now, 1, 8); ok || r.OK || used != 8 {
+		if r, used, ok := tab.TakeBelow(l, testKey, now, 1, 8); ok || r.OK || used != 8 {
 			t.Errorf("%s: got %+v, %d, %v, want no decision, and 8 used", name, r, used, ok)
 		}
 		if allowed, denied := l.Counts(); allowed != 8 || denied != 0 {
 			t.Errorf("%s: counted %d, %d, want 8 allowed and none denied", name, allowed, denied)
 		}
-		if err := tab.Ban(l, 7, now, now+second); err != nil {
+		if err := tab.Ban(l, testKey, now, now+second); err != nil {
 			t.Fatal(err)
 		}
-		if r, _, ok := tab.TakeBelow(l, 7, now, 1, 8); !ok || r.OK || r.RetryAfter < second {
+		if r, _, ok := tab.TakeBelow(l, testKey, now, 1, 8); !ok || r.OK || r.RetryAfter < second {
 			t.Errorf("%s: got %+v, %v of a banned key, want a denial", name, r, ok)
 		}
-		if _, ban := tab.Used(l, 7, now); ban != second {
+		if _, ban := tab.Used(l, testKey, now); ban != second {
 			t.Errorf("%s: banned for %d, want a second", name, ban)
 		}
 		checkInvariants(t, tab)

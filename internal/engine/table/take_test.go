@@ -22,64 +22,64 @@ func TestTake(t *testing.T) {
 		takes []takeStep
 	}{
 		"3 per second": {tokenBucket(3, 3*second, 3), []takeStep{
-			{0, 1, Result{true, 2, 0, second}},
-			{0, 2, Result{true, 0, 0, 3 * second}},
-			{0, 1, Result{false, 0, second, 3 * second}},
-			{second - 1, 1, Result{false, 0, 1, 2*second + 1}},
-			{second, 1, Result{true, 0, 0, 3 * second}},
-			{10 * second, 0, Result{true, 3, 0, 0}},
-			{10 * second, 3, Result{true, 0, 0, 3 * second}},
+			{now: 0, n: 1, want: Result{OK: true, Remaining: 2, ResetAfter: second}},
+			{now: 0, n: 2, want: Result{OK: true, Remaining: 0, ResetAfter: 3 * second}},
+			{now: 0, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 3 * second}},
+			{now: second - 1, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 1, ResetAfter: 2*second + 1}},
+			{now: second, n: 1, want: Result{OK: true, Remaining: 0, ResetAfter: 3 * second}},
+			{now: 10 * second, n: 0, want: Result{OK: true, Remaining: 3}},
+			{now: 10 * second, n: 3, want: Result{OK: true, Remaining: 0, ResetAfter: 3 * second}},
 		}},
 		// Nothing changes, and the next take of 1 passes.
 		"first more than the burst": {tokenBucket(1, second, 5), []takeStep{
-			{0, 6, Result{false, 5, never, 0}},
-			{0, math.MaxInt64, Result{false, 5, never, 0}},
-			{0, 1, Result{true, 4, 0, second}},
-			{0, 6, Result{false, 4, never, second}},
+			{now: 0, n: 6, want: Result{OK: false, Remaining: 5, RetryAfter: never}},
+			{now: 0, n: math.MaxInt64, want: Result{OK: false, Remaining: 5, RetryAfter: never}},
+			{now: 0, n: 1, want: Result{OK: true, Remaining: 4, ResetAfter: second}},
+			{now: 0, n: 6, want: Result{OK: false, Remaining: 4, RetryAfter: never, ResetAfter: second}},
 		}},
 		// Idle for ten years; costs near math.MaxInt64.
 		"ten years": {tokenBucket(1, second, 2), []takeStep{
-			{0, 2, Result{true, 0, 0, 2 * second}},
-			{87600 * hour, 1, Result{true, 1, 0, second}},
-			{math.MaxInt64, 1, Result{false, 2, never, 0}},
+			{now: 0, n: 2, want: Result{OK: true, Remaining: 0, ResetAfter: 2 * second}},
+			{now: 87600 * hour, n: 1, want: Result{OK: true, Remaining: 1, ResetAfter: second}},
+			{now: math.MaxInt64, n: 1, want: Result{OK: false, Remaining: 2, RetryAfter: never}},
 		}},
 		"great numbers": {tokenBucket(math.MaxInt64, math.MaxInt64, math.MaxInt64), []takeStep{
-			{0, 1 << 60, Result{true, 1 << 60, 0, 1 << 60}},
-			{0, math.MaxInt64, Result{false, 1 << 60, never, 1 << 60}},
-			{0, 1 << 60, Result{true, 0, 0, 1 << 61}},
-			{1, 1 << 60, Result{false, 1, 1<<60 - 1, 1<<61 - 1}},
+			{now: 0, n: 1 << 60, want: Result{OK: true, Remaining: 1 << 60, ResetAfter: 1 << 60}},
+			{now: 0, n: math.MaxInt64, want: Result{OK: false, Remaining: 1 << 60, RetryAfter: never, ResetAfter: 1 << 60}},
+			{now: 0, n: 1 << 60, want: Result{OK: true, Remaining: 0, ResetAfter: 1 << 61}},
+			{now: 1, n: 1 << 60, want: Result{OK: false, Remaining: 1, RetryAfter: 1<<60 - 1, ResetAfter: 1<<61 - 1}},
 		}},
 		// Denials do not extend the wait.
 		"hammering": {tokenBucket(1, 10*second, 1), []takeStep{
-			{0, 1, Result{true, 0, 0, 10 * second}},
-			{1 * second, 1, Result{false, 0, 9 * second, 9 * second}},
-			{5 * second, 1, Result{false, 0, 5 * second, 5 * second}},
-			{5 * second, 1, Result{false, 0, 5 * second, 5 * second}},
-			{10*second - 1, 1, Result{false, 0, 1, 1}},
-			{10 * second, 1, Result{true, 0, 0, 10 * second}},
+			{now: 0, n: 1, want: Result{OK: true, Remaining: 0, ResetAfter: 10 * second}},
+			{now: 1 * second, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 9 * second, ResetAfter: 9 * second}},
+			{now: 5 * second, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 5 * second, ResetAfter: 5 * second}},
+			{now: 5 * second, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 5 * second, ResetAfter: 5 * second}},
+			{now: 10*second - 1, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 1, ResetAfter: 1}},
+			{now: 10 * second, n: 1, want: Result{OK: true, Remaining: 0, ResetAfter: 10 * second}},
 		}},
 		// A fraction of an event a second.
 		"1 per 3 s": {tokenBucket(1, 3*second, 1), []takeStep{
-			{0, 1, Result{true, 0, 0, 3 * second}},
-			{3*second - 1, 1, Result{false, 0, 1, 1}},
-			{3 * second, 1, Result{true, 0, 0, 3 * second}},
+			{now: 0, n: 1, want: Result{OK: true, Remaining: 0, ResetAfter: 3 * second}},
+			{now: 3*second - 1, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 1, ResetAfter: 1}},
+			{now: 3 * second, n: 1, want: Result{OK: true, Remaining: 0, ResetAfter: 3 * second}},
 		}},
 		"unlimited": {Def{Kind: Unlimited}, []takeStep{
-			{0, 1, Result{true, math.MaxInt64, 0, 0}},
-			{0, math.MaxInt64, Result{true, math.MaxInt64, 0, 0}},
+			{now: 0, n: 1, want: Result{OK: true, Remaining: math.MaxInt64}},
+			{now: 0, n: math.MaxInt64, want: Result{OK: true, Remaining: math.MaxInt64}},
 		}},
 		"blocked": {Def{Kind: Blocked}, []takeStep{
-			{0, 1, Result{false, 0, never, 0}},
-			{0, 0, Result{false, 0, never, 0}},
+			{now: 0, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: never}},
+			{now: 0, n: 0, want: Result{OK: false, Remaining: 0, RetryAfter: never}},
 		}},
 		"a negative take is a peek": {tokenBucket(1, second, 2), []takeStep{
-			{0, 1, Result{true, 1, 0, second}},
-			{0, -5, Result{true, 1, 0, second}},
-			{0, math.MinInt64, Result{true, 1, 0, second}},
+			{now: 0, n: 1, want: Result{OK: true, Remaining: 1, ResetAfter: second}},
+			{now: 0, n: -5, want: Result{OK: true, Remaining: 1, ResetAfter: second}},
+			{now: 0, n: math.MinInt64, want: Result{OK: true, Remaining: 1, ResetAfter: second}},
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tab := New(Config{Record: true})
+			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, c.def)
 			hash := l.Hash("key")
 			for i, k := range c.takes {
@@ -97,7 +97,7 @@ func TestTake(t *testing.T) {
 }
 
 func TestDenialsAndPeeksCreateNoEntry(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1, second, 5))
 	tab.Take(l, 1, 0, 6)
 	tab.Take(l, 2, 0, 0)
@@ -107,7 +107,7 @@ func TestDenialsAndPeeksCreateNoEntry(t *testing.T) {
 	if got := tab.Stats().Keys; got != 0 {
 		t.Errorf("%d keys, want none", got)
 	}
-	if all, _, emitted := flushDeltas(tab, false); emitted || len(all) > 0 {
+	if all, _, emitted := flushDeltas(tab, allDeltas); emitted || len(all) > 0 {
 		t.Errorf("flushed %v, want nothing", all)
 	}
 }
@@ -163,12 +163,12 @@ func TestCounts(t *testing.T) {
 }
 
 func TestHotPathAllocatesNothing(t *testing.T) {
-	tab := New(Config{Record: true})
+	tab := New(Config{Record: keepDeltas})
 	l, m := define(t, tab, "x", tokenBucket(1e9, second, 1e6)), define(t, tab, "y", tokenBucket(1, hour, 1))
 	now := int64(0)
 	asks := make([]Ask, maxStackTakes)
 	for i := range asks {
-		asks[i] = Ask{l, l.Hash(string(rune('a' + i/2))), 1}
+		asks[i] = Ask{Limit: l, Hash: l.Hash(string(rune('a' + i/2))), N: 1}
 	}
 	into := make([]Result, len(asks))
 	emit := func(*Limit, uint64, Row) {}
@@ -176,7 +176,7 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 	for name, d := range allAlgorithms(1e6, hour) {
 		k := define(t, tab, name, d)
 		if d.Kind != Log { // a log allocates as it grows
-			user = append(user, Ask{k, k.Hash("ann"), 1})
+			user = append(user, Ask{Limit: k, Hash: k.Hash("ann"), N: 1})
 		}
 	}
 	fix, log := define(t, tab, "fix", fixed(1e6, hour)), define(t, tab, "log", slidingLog(1, hour))
@@ -194,10 +194,10 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 		"reset":   func() { tab.Reset(fix, fix.Hash("key"), now) },
 		"banned":  func() { tab.Take(l, l.Hash("banned"), now, 1) },
 		"three":   func() { tab.TakeAll(user, now, into) },
-		"row":     func() { tab.Charge(fix, fix.Hash("key"), now, Row{1, 0, hour}, 0) },
+		"row":     func() { tab.Charge(fix, fix.Hash("key"), now, Row{N: 1, Per: hour}, 0) },
 		"charge":  func() { charge(tab, l, l.Hash("key"), now, 1, now, second) },
 		"all":     func() { tab.TakeAll(asks, now, into) },
-		"flush":   func() { tab.Take(l, l.Hash("key"), now, 1); tab.Drain(false, emit) },
+		"flush":   func() { tab.Take(l, l.Hash("key"), now, 1); tab.Drain(allDeltas, emit) },
 		"sweep":   func() { tab.Sweep(now, 100, nil) },
 	} {
 		if got := testing.AllocsPerRun(1000, func() { now++; f() }); got != 0 {
