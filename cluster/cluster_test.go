@@ -151,11 +151,11 @@ func TestRestart(t *testing.T) {
 		downtime time.Duration
 		timeout  time.Duration
 	}{
-		{"at once, it has seeds", []string{"10.0.0.1"}, 0, time.Second},
-		{"at once, it is the seed", nil, 0, time.Second}, // refused links reveal the restart before probes do
-		{"half a second later, it is the seed", nil, 500 * time.Millisecond, 5 * time.Second},
-		{"a minute later, it has seeds", []string{"10.0.0.1"}, time.Minute, time.Second},
-		{"a minute later, it is the seed", nil, time.Minute, 6 * time.Second},
+		{name: "at once, it has seeds", seeds: []string{"10.0.0.1"}, downtime: 0, timeout: time.Second},
+		{name: "at once, it is the seed", seeds: nil, downtime: 0, timeout: time.Second}, // refused links reveal the restart before probes do
+		{name: "half a second later, it is the seed", seeds: nil, downtime: 500 * time.Millisecond, timeout: 5 * time.Second},
+		{name: "a minute later, it has seeds", seeds: []string{"10.0.0.1"}, downtime: time.Minute, timeout: time.Second},
+		{name: "a minute later, it is the seed", seeds: nil, downtime: time.Minute, timeout: 6 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withNetwork(t, func(r *testNetwork) {

@@ -17,8 +17,8 @@ import (
 // metadata is an error.
 func TestMeta(t *testing.T) {
 	for _, m := range []meta{
-		{1, 0, "a", 0},
-		{1<<64 - 1, 1<<64 - 1, strings.Repeat("ü", validate.MaxName/2), 0},
+		{incarnation: 1, name: "a"},
+		{incarnation: 1<<64 - 1, start: 1<<64 - 1, name: strings.Repeat("ü", validate.MaxName/2)},
 	} {
 		b := m.encode()
 		got, err := decodeMeta(append(b, "later"...))
@@ -31,7 +31,11 @@ func TestMeta(t *testing.T) {
 			}
 		}
 	}
-	for _, bad := range []meta{{0, 1, "a", 0}, {1, 1, "", 0}, {1, 1, strings.Repeat("x", validate.MaxName+1), 0}} {
+	for _, bad := range []meta{
+		{start: 1, name: "a"},
+		{incarnation: 1, start: 1},
+		{incarnation: 1, start: 1, name: strings.Repeat("x", validate.MaxName+1)},
+	} {
 		if _, err := decodeMeta(bad.encode()); err == nil {
 			t.Errorf("decoding %v succeeded, want an error", bad)
 		}
@@ -40,7 +44,7 @@ func TestMeta(t *testing.T) {
 
 // Any metadata that decodes is unchanged by encoding and decoding it again.
 func FuzzMeta(f *testing.F) {
-	f.Add(meta{1, 2, "a", 0}.encode())
+	f.Add(meta{incarnation: 1, start: 2, name: "a"}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMeta(b)
 		if err != nil {

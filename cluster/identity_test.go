@@ -86,9 +86,9 @@ func TestStaleNameMergesNothing(t *testing.T) {
 		otherSeed, otherLabel string
 		joins                 bool
 	}{
-		"other label":               {"pods", "there", false},
-		"other label and a new pod": {"pods", "there", true},
-		"same name with other seed": {"others", "", false},
+		"other label":               {otherSeed: "pods", otherLabel: "there", joins: false},
+		"other label and a new pod": {otherSeed: "pods", otherLabel: "there", joins: true},
+		"same name with other seed": {otherSeed: "others", otherLabel: "", joins: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withNetwork(t, func(r *testNetwork) {

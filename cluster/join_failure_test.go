@@ -121,10 +121,10 @@ func TestSilentSeedIsAWarningOnlyIfItLasts(t *testing.T) {
 		member bool          // whether another node joins this one
 		quiet  time.Duration // how long there must be no warning
 	}{
-		"no such name":           {nil, false, 46 * time.Second},
-		"no such name, a member": {nil, true, 46 * time.Second},
-		"stale answer":           {[]string{"10.0.0.9"}, false, 46 * time.Second},
-		"stale answer, a member": {[]string{"10.0.0.9"}, true, 295 * time.Second},
+		"no such name":           {listed: nil, member: false, quiet: 46 * time.Second},
+		"no such name, a member": {listed: nil, member: true, quiet: 46 * time.Second},
+		"stale answer":           {listed: []string{"10.0.0.9"}, member: false, quiet: 46 * time.Second},
+		"stale answer, a member": {listed: []string{"10.0.0.9"}, member: true, quiet: 295 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tt.quiet > time.Minute {

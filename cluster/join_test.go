@@ -20,13 +20,16 @@ func TestChoose(t *testing.T) {
 		want      []string
 		responded []string // the addresses in want that respond
 	}{
-		{"all seeds and one dead member", 0, none, []string{"l1", "l2"}, "", []string{"s1", "s2", "l1"}, nil},
-		{"then the other dead member", 3, none, []string{"l1", "l2"}, "", []string{"s1", "s2", "l2"}, nil},
-		{"then the first again", 6, none, []string{"l1", "l2"}, "", []string{"s1", "s2", "l1"}, nil},
-		{"a live member is skipped", 9, map[string]bool{"s2": true}, nil, "", []string{"s1"}, nil},
-		{"hints first", 12, map[string]bool{"s2": true}, []string{"l1"}, "h", []string{"h", "s1", "l1"}, []string{"s1"}},
-		{"a seed that responded is skipped", 15, map[string]bool{"s2": true}, nil, "", nil, nil},
-		{"that seed is due again later", 43, map[string]bool{"s2": true}, nil, "", []string{"s1"}, nil},
+		{name: "all seeds and one dead member", alive: none, lost: []string{"l1", "l2"}, want: []string{"s1", "s2", "l1"}},
+		{name: "then the other dead member", at: 3, alive: none, lost: []string{"l1", "l2"}, want: []string{"s1", "s2", "l2"}},
+		{name: "then the first again", at: 6, alive: none, lost: []string{"l1", "l2"}, want: []string{"s1", "s2", "l1"}},
+		{name: "a live member is skipped", at: 9, alive: map[string]bool{"s2": true}, want: []string{"s1"}},
+		{
+			name: "hints first", at: 12, alive: map[string]bool{"s2": true}, lost: []string{"l1"}, hint: "h",
+			want: []string{"h", "s1", "l1"}, responded: []string{"s1"},
+		},
+		{name: "a seed that responded is skipped", at: 15, alive: map[string]bool{"s2": true}, want: nil},
+		{name: "that seed is due again later", at: 43, alive: map[string]bool{"s2": true}, want: []string{"s1"}},
 	} {
 		if tt.hint != "" {
 			s.hint(tt.hint)

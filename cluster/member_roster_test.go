@@ -15,7 +15,7 @@ func atSecond(s float64) time.Time {
 
 // newSighting returns memberlist's report of a live member. start is the time at which the member started.
 func newSighting(name string, incarnation, start uint64, addr string) sighting {
-	return sighting{meta{incarnation, start, name, 0}, addr}
+	return sighting{meta{incarnation: incarnation, start: start, name: name}, addr}
 }
 
 // The roster turns memberlist's reports into events. Of the live incarnations at one address, only the one
@@ -129,14 +129,14 @@ func TestSweep(t *testing.T) {
 		after  float64    // seconds
 		want   string
 	}{
-		{"dead", nil, false, 3600, "b/2 dead"},
-		{"dead for too long", nil, false, 86500, ""},
-		{"left a moment ago", nil, true, 59, "b/2 left"},
-		{"left", nil, true, 61, ""},
-		{"address taken", []sighting{newSighting("x", 3, 1, "B")}, false, 1, "x/3 alive"},
-		{"name taken", []sighting{newSighting("b", 3, 20, "C")}, false, 1, "b/3 alive"},
-		{"name used by an older member", []sighting{newSighting("b", 3, 1, "C")}, false, 1, "b/2 dead, b/3 alive"},
-		{"an unrelated member", []sighting{newSighting("x", 3, 1, "C")}, false, 1, "b/2 dead, x/3 alive"},
+		{name: "dead", left: false, after: 3600, want: "b/2 dead"},
+		{name: "dead for too long", left: false, after: 86500, want: ""},
+		{name: "left a moment ago", left: true, after: 59, want: "b/2 left"},
+		{name: "left", left: true, after: 61, want: ""},
+		{name: "address taken", others: []sighting{newSighting("x", 3, 1, "B")}, left: false, after: 1, want: "x/3 alive"},
+		{name: "name taken", others: []sighting{newSighting("b", 3, 20, "C")}, left: false, after: 1, want: "b/3 alive"},
+		{name: "name used by an older member", others: []sighting{newSighting("b", 3, 1, "C")}, left: false, after: 1, want: "b/2 dead, b/3 alive"},
+		{name: "an unrelated member", others: []sighting{newSighting("x", 3, 1, "C")}, left: false, after: 1, want: "b/2 dead, x/3 alive"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRoster(Member{Name: "a", Addr: "A", Incarnation: 1, Self: true}, 5)

@@ -48,14 +48,14 @@ func TestDefaultAddressPrefersHostName(t *testing.T) {
 		interfaces, seeds, hostNameIP, want string
 		lookups                             int
 	}{
-		{swarm, "", "10.0.1.5", "10.0.1.5", 1},
-		{swarm, "", "::ffff:10.0.1.5", "10.0.1.5", 1},
-		{swarm, "", "127.0.0.1", "10.0.0.5", 1},
-		{swarm, "", "10.0.1.6", "10.0.0.5", 1},
-		{swarm, "", "172.17.0.1", "10.0.0.5", 1},
-		{swarm, "192.0.2.9:1", "10.0.1.5", "192.0.2.1", 0},
-		{"eth0=10.0.0.5 eth0=fd00::1", "", "fd00::1", "10.0.0.5", 0},
-		{"lo=127.0.0.1 eth0=fe80::1", "", "fe80::1", "127.0.0.1", 0},
+		{interfaces: swarm, hostNameIP: "10.0.1.5", want: "10.0.1.5", lookups: 1},
+		{interfaces: swarm, hostNameIP: "::ffff:10.0.1.5", want: "10.0.1.5", lookups: 1},
+		{interfaces: swarm, hostNameIP: "127.0.0.1", want: "10.0.0.5", lookups: 1},
+		{interfaces: swarm, hostNameIP: "10.0.1.6", want: "10.0.0.5", lookups: 1},
+		{interfaces: swarm, hostNameIP: "172.17.0.1", want: "10.0.0.5", lookups: 1},
+		{interfaces: swarm, seeds: "192.0.2.9:1", hostNameIP: "10.0.1.5", want: "192.0.2.1"},
+		{interfaces: "eth0=10.0.0.5 eth0=fd00::1", hostNameIP: "fd00::1", want: "10.0.0.5"},
+		{interfaces: "lo=127.0.0.1 eth0=fe80::1", hostNameIP: "fe80::1", want: "127.0.0.1"},
 	} {
 		m, dns := fakeMachine(tt.interfaces), &fakeResolver{}
 		m.name = "task"
