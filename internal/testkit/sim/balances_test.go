@@ -15,7 +15,7 @@ func TestBalancesAgree(t *testing.T) {
 	for seed := range seeds(t, testkit.Size(3, 10, 30)) {
 		runs++
 		o := Chaos(seed)
-		o.Ledger.MaxBytes, o.Ledger.PartitionMemory, o.PPM = 0, 0, 0 // no lost log records and no clock drift
+		o.Ledger.MaxBytes, o.Ledger.PartitionMemory, o.DriftPPM = 0, 0, 0 // no lost log records and no clock drift
 		o.Limits = []Limit{{Name: "api", Events: 100, Per: Second, Burst: 1000, Keys: 2}}
 		net := o.Net
 		o.Net = Net{Delay: Millisecond} // a full bucket dates an update later by the delay
@@ -76,7 +76,7 @@ func TestFaultsChangeNoTotal(t *testing.T) {
 				t.Errorf("faulty %v: %v", faulty, err)
 			}
 			for host := range w.nodes {
-				remaining[i] = append(remaining[i], w.Peek(host, 0, 0), w.Peek(host, 0, 1), w.Peek(host, 0, 2))
+				remaining[i] = append(remaining[i], w.Peek(host, firstLimit, firstKey), w.Peek(host, firstLimit, secondKey), w.Peek(host, firstLimit, 2))
 			}
 		}
 		for i, want := range remaining[0] {

@@ -60,7 +60,7 @@ type book struct {
 	charged    []amount // during the current call
 	accounts   map[uint64]*account
 	sent       map[uint64]*sendHistory
-	history    [][]keyState    // by key, with Options.Reachable
+	history    [][]keyState    // by key, with Options.CheckFullBound
 	fullAt     []int64         // by key: when its bucket was last found full, -1: not yet
 	copiedAt   map[int]int64   // by key: when it came from a donor or a file, without its past
 	refilled   map[int]float64 // by key: events of late deltas that were treated as refilled

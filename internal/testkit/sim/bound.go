@@ -15,7 +15,7 @@ type keyState struct {
 
 // remember saves a key's state after a change.
 func (n *Node) remember(k int) {
-	if !n.w.opts.Reachable {
+	if !n.w.opts.CheckFullBound {
 		return
 	}
 	full := n.now() + n.peekUnchecked(n.w.keys[k]).ResetAfter

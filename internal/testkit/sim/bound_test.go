@@ -10,7 +10,7 @@ import (
 // reachableCluster returns a cluster in which the overshoot bound holds: peers are reachable and the delay is
 // constant. All links are open and all limits announced.
 func reachableCluster(seed uint64, nodes int, delay int64, l Limit) *World {
-	w := New(Options{Seed: seed, Nodes: nodes, Limits: []Limit{l}, Net: Net{Delay: delay}, Reachable: true})
+	w := New(Options{Seed: seed, Nodes: nodes, Limits: []Limit{l}, Net: Net{Delay: delay}, CheckFullBound: true})
 	w.DiscoverAll(Millisecond)
 	_ = w.Run(2 * Second)
 	return w
@@ -47,7 +47,7 @@ func randomCluster(seed uint64) (*World, Load) {
 func runBoundSeed(seed uint64) (*World, error) {
 	w, load := randomCluster(seed)
 	w.Drive(load, 2*Second)
-	w.After(w.between(0, Second), func() { w.Burst(0, 0, int(w.opts.Limits[0].capacity())) })
+	w.After(w.between(0, Second), func() { w.Burst(firstLimit, firstKey, int(w.opts.Limits[0].capacity())) })
 	if err := w.Run(2 * Second); err != nil {
 		return w, fmt.Errorf("%d nodes, τ %d µs, %+v: %w", w.opts.Nodes, w.opts.Net.Delay/Microsecond, load, err)
 	}
@@ -83,8 +83,8 @@ func TestBound(t *testing.T) {
 func TestBoundIsReached(t *testing.T) {
 	for _, delay := range []int64{Millisecond, 20 * Millisecond} {
 		w := reachableCluster(1, 5, delay, Limit{Name: "api", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 1})
-		w.After(8*Millisecond, func() { w.Burst(0, 0, 8) }) // 92 remain, so a node flushes at 9 unsent events
-		w.After(40*Millisecond, func() { w.Burst(0, 0, 100) })
+		w.After(8*Millisecond, func() { w.Burst(firstLimit, firstKey, 8) }) // 92 remain, so a node flushes at 9 unsent events
+		w.After(40*Millisecond, func() { w.Burst(firstLimit, firstKey, 100) })
 		if err := w.Run(50 * Millisecond); err != nil {
 			t.Error(err)
 		}

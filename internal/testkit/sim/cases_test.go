@@ -6,6 +6,15 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// Indexes into Options.Limits, and into a limit's keys.
+const (
+	firstLimit          = 0
+	firstKey, secondKey = 0, 1
+)
+
+// What happens to the frames that World.partition blocks.
+const framesWait, framesAreLost = true, false
+
 // Takes alternate between two nodes under a limit of one per 30 s. Once a sync interval has passed,
 // exactly one is allowed in 30 s, on either node.
 func TestOneEventPerPeriod(t *testing.T) {
@@ -85,8 +94,8 @@ func TestHealLocksNoKeyOut(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l}})
 	w.DiscoverAll(Millisecond)
 	_ = w.Run(Second)
-	w.partition(0, 1, false)
-	w.partition(1, 0, false)
+	w.partition(0, 1, framesAreLost)
+	w.partition(1, 0, framesAreLost)
 	w.Drive(Load{PerSecond: 100}, 8*Second)
 	_ = w.Run(8 * Second)
 	w.healPartition(0, 1)
@@ -121,7 +130,7 @@ func TestUndefinedLimitKeepsUsage(t *testing.T) {
 		_ = w.Run(3 * Second)
 		w.Define(2, 0)
 		for k, want := range []int64{40, 100} {
-			if got := w.Peek(2, 0, k); got != want {
+			if got := w.Peek(2, firstLimit, k); got != want {
 				t.Errorf("opaque %v: got %d left of key %d, want %d", opaque, got, k, want)
 			}
 		}

@@ -80,7 +80,7 @@ func (w *World) excess(k *key) float64 {
 		}
 		return math.Max(0, used-most)
 	case k.log():
-		short := 3e-6 * float64(w.opts.PPM) * float64(w.now) // a clock may run fast
+		short := 3e-6 * float64(w.opts.DriftPPM) * float64(w.now) // a clock may run fast
 		return math.Max(0, float64(k.events.since(w.now-k.Per+int64(short)))-most)
 	}
 	return math.Max(0, k.central.used(w.now, k.interval())-most)
@@ -111,7 +111,7 @@ func (w *World) checkExcess(n *Node, k *key, at int) {
 	if excess > most+float64(k.refunded) {
 		w.failOvershoot("%v overspends key %d by %.3f events, with %d not received", n, k.index, excess, unreceived)
 	}
-	if w.opts.Reachable {
+	if w.opts.CheckFullBound {
 		w.checkBound(n, k, excess, unreceived)
 	}
 }
@@ -143,7 +143,7 @@ func (w *World) failOvershoot(format string, args ...any) {
 // clock, and converts a peer's times with an offset that can be a minute old.
 func (w *World) slack(k *key) float64 {
 	const rounding = 1e-6
-	return rounding + 3e-6*float64(w.opts.PPM)*k.rate(w.now)
+	return rounding + 3e-6*float64(w.opts.DriftPPM)*k.rate(w.now)
 }
 
 // slack returns [World.slack] plus the error from misjudging the age of a state file.

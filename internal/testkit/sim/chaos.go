@@ -15,16 +15,16 @@ var rules = []Limit{
 	{Name: "bytes", Events: 1_000_000, Per: Second, Burst: 3_000_000, Keys: 2},
 	{Name: "many", Events: 3, Per: Second, Burst: 3, Keys: 24},
 	{Name: "queue", Events: 20, Per: Second, Burst: 5, Keys: 2, Algorithm: LeakyBucket},
-	{Name: "spare", Events: 60, Per: 3600 * Second, Burst: 60, Keys: 3, Verbs: true},
+	{Name: "spare", Events: 60, Per: 3600 * Second, Burst: 60, Keys: 3, AllOperations: true},
 	{Name: "quota", Events: 100, Per: 3600 * Second, Keys: 3, Algorithm: FixedWindow},
 	{Name: "blink", Events: 10, Per: Second, Keys: 3, Algorithm: FixedWindow},
-	{Name: "tokens", Events: 80, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, Verbs: true},
-	{Name: "flicker", Events: 12, Per: 700 * Millisecond, Keys: 2, Algorithm: FixedWindow, Verbs: true},
+	{Name: "tokens", Events: 80, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, AllOperations: true},
+	{Name: "flicker", Events: 12, Per: 700 * Millisecond, Keys: 2, Algorithm: FixedWindow, AllOperations: true},
 	{Name: "slide", Events: 100, Per: 3600 * Second, Keys: 2, Algorithm: SlidingWindow},
-	{Name: "glide", Events: 20, Per: Second, Keys: 3, Algorithm: SlidingWindow, Verbs: true},
+	{Name: "glide", Events: 20, Per: Second, Keys: 3, Algorithm: SlidingWindow, AllOperations: true},
 	{Name: "diary", Events: 60, Per: 3600 * Second, Keys: 2, Algorithm: SlidingLog},
-	{Name: "ticker", Events: 15, Per: Second, Keys: 3, Algorithm: SlidingLog, Verbs: true},
-	{Name: "ledger", Events: 50, Per: 3600 * Second, Keys: 2, Algorithm: SlidingLog, Verbs: true},
+	{Name: "ticker", Events: 15, Per: Second, Keys: 3, Algorithm: SlidingLog, AllOperations: true},
+	{Name: "ledger", Events: 50, Per: 3600 * Second, Keys: 2, Algorithm: SlidingLog, AllOperations: true},
 }
 
 // Chaos returns random limits, network conditions, clocks and bounds for a seed. In most seeds,
@@ -41,7 +41,7 @@ func Chaos(seed uint64) Options {
 		Loss: 0.1 * w.rand.Float64(), Double: 0.1 * w.rand.Float64(), Reorder: 0.2 * w.rand.Float64(),
 	}
 	if w.chance(0.5) {
-		o.PPM = 500
+		o.DriftPPM = 500
 	}
 	if w.chance(0.5) {
 		o.Skews = w.randomSkews(o.Nodes)
@@ -50,10 +50,10 @@ func Chaos(seed uint64) Options {
 		o.Epoch += 3600*Second - o.Epoch%(3600*Second) - w.between(0, 2*Second)
 	}
 	o.Ledger = gossip.Config{Resend: 100 * Millisecond, Timeout: 500 * Millisecond, Keepalive: 150 * Millisecond}
-	o.Joins, o.Alone = seed%8 != 1, w.chance(0.5)
+	o.Joins, o.FirstNodeReady = seed%8 != 1, w.chance(0.5)
 	o.Ledger.Settle, o.Ledger.Grace, o.Ledger.HoldTimeout, o.Ledger.JoinTimeout = 200*Millisecond, 1500*Millisecond, 2500*Millisecond, 5*Second
 	if w.chance(0.6) {
-		o.CutKeys = int(w.between(1, 20))
+		o.SnapshotStepKeys = int(w.between(1, 20))
 	}
 	if seed%4 >= 2 {
 		o.Ledger.KeepSettled = 1
@@ -75,7 +75,7 @@ func Chaos(seed uint64) Options {
 		if forgetful && w.chance(0.5) {
 			o.Ledger.MaxMemory = o.Ledger.PartitionMemory
 		}
-		if o.Severed = forgetful && !small && w.chance(0.5); o.Severed {
+		if o.LongPartition = forgetful && !small && w.chance(0.5); o.LongPartition {
 			o.Ledger.MaxMemory = 10 * Second
 			if !slices.ContainsFunc(o.Limits, func(l Limit) bool { return l.Name == rules[4].Name }) {
 				o.Limits[5] = rules[4]

@@ -31,9 +31,9 @@ func TestChargesUnderFaults(t *testing.T) {
 	for seed := range seeds(t, testkit.Size(2, 10, 100)) {
 		o := Chaos(seed)
 		o.Ledger.KeepSettled = 1
-		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.Severed = 0, 0, false // the oracle never forgets an open hold
-		o.Limits[0] = Limit{Name: "refilling", Events: 100, Per: Second, Burst: 50, Keys: 2, Verbs: true}
-		o.Limits[1] = Limit{Name: "lasting", Events: 200, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, Verbs: true}
+		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.LongPartition = 0, 0, false // the oracle never forgets an open hold
+		o.Limits[0] = Limit{Name: "refilling", Events: 100, Per: Second, Burst: 50, Keys: 2, AllOperations: true}
+		o.Limits[1] = Limit{Name: "lasting", Events: 200, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, AllOperations: true}
 		w := New(o)
 		for i := range 30 {
 			w.After(int64(i)*80*Millisecond, func() { w.Charge(i%o.Nodes, Request{Limit: i % 2, Key: i / 2 % 2, N: w.between(1, int64(1+i*i))}) })

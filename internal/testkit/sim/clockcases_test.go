@@ -11,11 +11,11 @@ func TestUsageAfterPause(t *testing.T) {
 			w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l}})
 			w.DiscoverAll(Millisecond)
 			_ = w.Run(2*Second + phase)
-			w.exhaust(0, 0, 0)
+			w.exhaust(0, firstLimit, firstKey)
 			w.nodes[0].suspend(pause)
 			w.SetWall(0, -pause)
 			_ = w.Run(pause + 2500*Millisecond)
-			w.exhaust(0, 0, 1)
+			w.exhaust(0, firstLimit, secondKey)
 			if w.checkExhausted("a pause", w.nodes[1], 0, 1); w.err != nil {
 				t.Errorf("paused for %d ms at phase %d ms: %v", pause/Millisecond, phase/Millisecond, w.err)
 			}
@@ -26,7 +26,7 @@ func TestUsageAfterPause(t *testing.T) {
 // A jump of cluster time does not change a hold's age, which decides its refund once the limit
 // has changed.
 func TestHoldKeepsItsAgeAcrossClockJump(t *testing.T) {
-	hourly := Limit{Name: "a", Events: 10, Per: 60 * minute, Keys: 1, Algorithm: FixedWindow, Verbs: true}
+	hourly := Limit{Name: "a", Events: 10, Per: 60 * minute, Keys: 1, Algorithm: FixedWindow, AllOperations: true}
 	for _, jump := range []int64{0, -120 * minute, 120 * minute} {
 		for per, want := range map[int64]int64{Second: 0, 60 * minute: 6} { // refilled, not refilled
 			w := New(Options{Seed: 1, Nodes: 1, Limits: []Limit{hourly}})
@@ -38,9 +38,9 @@ func TestHoldKeepsItsAgeAcrossClockJump(t *testing.T) {
 			bucket.Algorithm, bucket.Burst, bucket.Per = TokenBucket, 10, per
 			w.ChangeAll(0, bucket)
 			_ = w.Run(2 * Second)
-			w.Take(0, Request{Key: 0, N: w.Peek(0, 0, 0)})
+			w.Take(0, Request{Key: 0, N: w.Peek(0, firstLimit, firstKey)})
 			w.Settle(0, h, 0)
-			if got := w.Peek(0, 0, 0); got != want || w.err != nil {
+			if got := w.Peek(0, firstLimit, firstKey); got != want || w.err != nil {
 				t.Errorf("jump of %d min, 10 per %d s: refunded %d, want %d; error: %v", jump/minute, per/Second, got, want, w.err)
 			}
 		}

@@ -28,14 +28,14 @@ func runClockSeed(seed uint64, trace io.Writer) error {
 	short := long
 	short.Name, short.Per = "short", Second
 	w := New(Options{Seed: seed, Nodes: 1 + int(seed/5%4), Limits: []Limit{long, short}, Trace: trace,
-		Joins: true, Alone: true, Epoch: 1_700_006_400*Second + 65*minute})
+		Joins: true, FirstNodeReady: true, Epoch: 1_700_006_400*Second + 65*minute})
 	w.DiscoverAll(Millisecond)
 	_ = w.Run(3 * Second) // a World keeps its first error
 	for round := range clockRounds {
 		host := w.rand.IntN(len(w.nodes))
-		w.exhaust(host, 0, 2*round)
+		w.exhaust(host, firstLimit, 2*round)
 		fault := w.injectClockFault(host, 2*round)
-		w.exhaust(host, 0, 2*round+1) // before the clocks agree again
+		w.exhaust(host, firstLimit, 2*round+1) // before the clocks agree again
 		w.checkPerSecondLimit(fault, host, 2*round+1)
 		for range 8 {
 			for k := range 2*round + 2 {
@@ -165,7 +165,7 @@ func TestUsageBeforeJoiningWithWrongClock(t *testing.T) {
 		for _, l := range limitPerAlgorithm(clockBudget) {
 			l.Keys = 100
 			w := New(Options{Seed: 1, Nodes: 3, Ledger: gossip.Config{Settle: 20 * Millisecond},
-				Limits: []Limit{l}, Joins: true, Alone: true, Skews: []int64{0, 0, by}})
+				Limits: []Limit{l}, Joins: true, FirstNodeReady: true, Skews: []int64{0, 0, by}})
 			w.DiscoverAll(Millisecond)
 			keys := 0
 			for ; w.nodes[2].engine.Joining() && keys < l.Keys; keys++ {

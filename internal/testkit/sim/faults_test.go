@@ -42,7 +42,7 @@ func TestDeltaFromDeadOriginAppliesInFull(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{perSecond(10, 10)}, Net: Net{Delay: 20 * Millisecond}})
 	w.DiscoverAll(Millisecond)
 	_ = w.Run(2 * Second)
-	w.Burst(0, 0, 10)
+	w.Burst(firstLimit, firstKey, 10)
 	_ = w.Run(5 * Millisecond)
 	w.nodes[0].down(w.nodes[1])
 	if err := w.Run(100 * Millisecond); err != nil {

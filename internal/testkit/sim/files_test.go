@@ -4,7 +4,7 @@ import "testing"
 
 // clusterWithStateFiles returns three joined nodes with the limit l, at the start of an hour.
 func clusterWithStateFiles(t *testing.T, l Limit) *World {
-	w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1, Files: true})
+	w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, FirstNodeReady: true, SnapshotStepKeys: 1, Files: true})
 	w.DiscoverAll(Millisecond)
 	w.runUntilReady(t)
 	return w
@@ -32,12 +32,12 @@ func TestStateFileUsageCountsOnce(t *testing.T) {
 		w.Take(0, Request{Key: 0, N: 7})
 		_ = w.Run(Second)
 		w.restartFromFile(t, 2)
-		if got := w.Peek(2, 0, 0); got != 50 {
+		if got := w.Peek(2, firstLimit, firstKey); got != 50 {
 			t.Errorf("algorithm %d: got %d left with a file, want 50", l.Algorithm, got)
 		}
 		w.Take(2, Request{Key: 0, N: 3})
 		w.runUntilReady(t)
-		if got := w.Peek(2, 0, 0); got != 40 {
+		if got := w.Peek(2, firstLimit, firstKey); got != 40 {
 			t.Errorf("algorithm %d: got %d left once the node is ready, want 40", l.Algorithm, got)
 		}
 		_ = w.Run(300 * Millisecond)
@@ -84,7 +84,7 @@ func TestHoldSettledSinceTheFile(t *testing.T) {
 		w.crash(2)
 		w.Settle(0, h, 5)
 		_ = w.Run(300 * Millisecond)
-		w.Reset(1, 0, 0)
+		w.Reset(1, firstLimit, firstKey)
 		_ = w.Run(Second)
 		w.restartFromFile(t, 2)
 		w.runUntilReady(t)
@@ -108,7 +108,7 @@ func TestStateFileWithDifferentPeriod(t *testing.T) {
 	}
 	w.restartFromFile(t, 2)
 	_ = w.Run(500 * Millisecond)
-	w.Peek(2, 0, 0)
+	w.Peek(2, firstLimit, firstKey)
 	if w.err != nil {
 		t.Error(w.err)
 	}

@@ -29,7 +29,7 @@ func TestFingerprints(t *testing.T) {
 		case 1: // as in TestOverrideSeeds
 			o.Overrides, o.Ledger.MaxMemory = 40, 0
 		case 2: // holds are retired early, as in TestHoldsUnderFaults
-			o.Ledger.KeepSettled, o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.Severed = 1, 0, 0, false
+			o.Ledger.KeepSettled, o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.LongPartition = 1, 0, 0, false
 		}
 		w := New(o)
 		if err := cmp.Or(w.RunWithFaults(2*Second), w.Converge(10*Second), runClockSeed(seed, digest)); err != nil {

@@ -13,9 +13,9 @@ func TestHoldsUnderFaults(t *testing.T) {
 	check := func(seed uint64) {
 		o := Chaos(seed)
 		o.Ledger.KeepSettled = 1
-		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.Severed = 0, 0, false // the oracle never forgets an open hold
-		o.Limits[0] = Limit{Name: "refilling", Events: 10, Per: Second, Burst: 200, Keys: 2, Verbs: true}
-		o.Limits[1] = Limit{Name: "lasting", Events: 2000, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, Verbs: true}
+		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.LongPartition = 0, 0, false // the oracle never forgets an open hold
+		o.Limits[0] = Limit{Name: "refilling", Events: 10, Per: Second, Burst: 200, Keys: 2, AllOperations: true}
+		o.Limits[1] = Limit{Name: "lasting", Events: 2000, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, AllOperations: true}
 		w := New(o)
 		for i := range 30 {
 			w.After(int64(i)*40*Millisecond, func() { w.randomHold(i%o.Nodes, i%2, i/2%2) })

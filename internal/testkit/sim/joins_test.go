@@ -17,7 +17,7 @@ func joiningCluster(seed uint64, nodes int, limits ...Limit) *World {
 // joiningOptions returns the options of joiningCluster. Its state transfers use the smallest chunks.
 func joiningOptions(seed uint64, nodes int, limits ...Limit) Options {
 	o := Chaos(8*seed + 3) // a seed in which no log records are lost
-	o.Nodes, o.Joins, o.Alone, o.CutKeys, o.Limits = nodes, true, true, 1, limits
+	o.Nodes, o.Joins, o.FirstNodeReady, o.SnapshotStepKeys, o.Limits = nodes, true, true, 1, limits
 	return o
 }
 
@@ -72,7 +72,7 @@ func TestJoinUnderLoad(t *testing.T) {
 			w := New(o)
 			w.DiscoverAll(100 * Millisecond)
 			w.runUntilReady(t)
-			w.Drive(Load{PerSecond: 150, Most: 3, Verbs: 0.3}, 3*Second)
+			w.Drive(Load{PerSecond: 150, Most: 3, NonTakeShare: 0.3}, 3*Second)
 			_ = w.Run(500 * Millisecond)
 			before := w.Stats.Reached[TakenOver]
 			for i, host := range hosts {
@@ -98,7 +98,7 @@ func TestJoinUnderLoad(t *testing.T) {
 func TestAllJoinAtOnce(t *testing.T) {
 	for seed := range joinSeeds(t) {
 		o := joiningCluster(seed, 5, rules[:4]...).opts
-		o.Alone = false
+		o.FirstNodeReady = false
 		w := New(o)
 		w.DiscoverAll(400 * Millisecond)
 		w.Drive(Load{PerSecond: 200, Most: 3}, 2*Second)
@@ -163,7 +163,7 @@ func TestInterruptedStateTransfer(t *testing.T) {
 func TestReadyNodesKnowTheCount(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		for _, early := range []int64{0, 3} {
-			w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true})
+			w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}, Epoch: 1_699_999_200 * Second, Joins: true, FirstNodeReady: true})
 			w.DiscoverAll(Millisecond)
 			w.runUntilReady(t)
 			w.Take(0, Request{Key: 0, N: 60})
@@ -176,7 +176,7 @@ func TestReadyNodesKnowTheCount(t *testing.T) {
 				t.Errorf("algorithm %d: a take on the joining node was denied, want it allowed", l.Algorithm)
 			}
 			w.runUntilReady(t)
-			if got := w.Peek(2, 0, 0); got != 5-early {
+			if got := w.Peek(2, firstLimit, firstKey); got != 5-early {
 				t.Errorf("algorithm %d: got %d left on the node that has just joined, want %d", l.Algorithm, got, 5-early)
 			}
 			if w.Take(2, Request{Key: 0, N: 6 - early}) || !w.Take(2, Request{Key: 0, N: 5 - early}) {
@@ -194,14 +194,14 @@ func TestReadyNodesKnowTheCount(t *testing.T) {
 func TestDonorsWithDifferentClusterTimes(t *testing.T) {
 	for i, skews := range [][]int64{{0, 3700 * Millisecond, 0}, {3700 * Millisecond, 0, 0}, {0, 3700 * Millisecond, 0}, {3700 * Millisecond, 0, 0}} {
 		l := Limit{Name: "a", Events: 20, Per: Second, Keys: 20, Algorithm: []Algorithm{SlidingWindow, FixedWindow}[i/2]}
-		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}, Skews: skews, Joins: true, CutKeys: 1, Ledger: gossip.Config{HoldTimeout: 100 * Millisecond}})
+		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}, Skews: skews, Joins: true, SnapshotStepKeys: 1, Ledger: gossip.Config{HoldTimeout: 100 * Millisecond}})
 		w.crash(2)
 		_ = w.Run(11 * Second) // until each becomes ready as a standalone node
 		w.Drive(Load{PerSecond: 300}, 500*Millisecond)
 		_ = w.Run(1700 * Millisecond)
 		for host := range 2 {
 			for k := range l.Keys {
-				w.Peek(host, 0, k) // advances the key to the current window
+				w.Peek(host, firstLimit, k) // advances the key to the current window
 			}
 		}
 		w.restart(2)
@@ -226,7 +226,7 @@ func TestDonorsWithDifferentClusterTimes(t *testing.T) {
 // and never receives the earlier usage that the others' logs have dropped. That loss is counted,
 // even though the first is not the second's donor: its HOLDING frame is lost.
 func TestMergingClustersCountLostUsage(t *testing.T) {
-	w := New(Options{Seed: 1, Nodes: 4, Limits: rules[:1], Joins: true, Alone: true})
+	w := New(Options{Seed: 1, Nodes: 4, Limits: rules[:1], Joins: true, FirstNodeReady: true})
 	w.DiscoverAll(Millisecond)
 	w.runUntilReady(t)
 	w.Drive(Load{PerSecond: 20}, Second)

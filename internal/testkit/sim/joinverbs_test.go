@@ -5,14 +5,14 @@ import "testing"
 // A joining node gets the holds, bans and refunds that were made before or during its join.
 func TestJoinTransfersHoldsBansAndRefunds(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
-		l.Keys, l.Verbs = 2, true
-		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1})
+		l.Keys, l.AllOperations = 2, true
+		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, FirstNodeReady: true, SnapshotStepKeys: 1})
 		w.DiscoverAll(Millisecond)
 		w.runUntilReady(t)
 		first := w.Hold(0, Request{Key: 0, N: 40}, 3600*Second)
 		second := w.Hold(1, Request{Key: 0, N: 20}, 3600*Second)
 		w.Take(2, Request{Key: 0, N: 10})
-		w.Ban(0, 0, 1, 3600*Second)
+		w.Ban(0, firstLimit, secondKey, 3600*Second)
 		w.takeFillerKeys(1)
 		_ = w.Run(300 * Millisecond)
 		w.Settle(2, first, 15)
@@ -31,7 +31,7 @@ func TestJoinTransfersHoldsBansAndRefunds(t *testing.T) {
 		}
 		checkAllRemaining(t, w, "joined", 100-15-5-10-7+3)
 		for host := range w.nodes {
-			if got := w.Peek(host, 0, 1); got != 0 {
+			if got := w.Peek(host, firstLimit, secondKey); got != 0 {
 				t.Errorf("algorithm %d: got %d left of a banned key, want 0", l.Algorithm, got)
 			}
 		}
@@ -88,7 +88,7 @@ func TestJoinKeepsUsageOfUnparsableLimit(t *testing.T) {
 
 // twoNodesWithUsage returns two nodes, of which the first has taken 40 events of l.
 func twoNodesWithUsage(t *testing.T, l Limit) *World {
-	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, Alone: true, CutKeys: 1})
+	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, FirstNodeReady: true, SnapshotStepKeys: 1})
 	w.DiscoverAll(Millisecond)
 	w.runUntilReady(t)
 	w.Take(0, Request{Key: 0, N: 30})
@@ -102,7 +102,7 @@ func twoNodesWithUsage(t *testing.T, l Limit) *World {
 // checkRemaining checks the remaining events of the first key on one host.
 func (w *World) checkRemaining(t *testing.T, l Limit, what string, host int, want int64) {
 	t.Helper()
-	if got := w.Peek(host, 0, 0); got != want || w.err != nil {
+	if got := w.Peek(host, firstLimit, firstKey); got != want || w.err != nil {
 		t.Errorf("algorithm %d, %s: got %d left, want %d; %v", l.Algorithm, what, got, want, w.err)
 	}
 }

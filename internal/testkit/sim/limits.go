@@ -23,13 +23,13 @@ const (
 
 // Limit is a limit and its number of keys. All nodes define it, except the last Without.
 type Limit struct {
-	Name      string
-	Events    int64
-	Per       int64 // ns
-	Burst     int64 // for buckets; other algorithms use Events
-	Keys      int
-	Algorithm Algorithm
-	Verbs     bool // workloads include refunds, holds and bans
+	Name          string
+	Events        int64
+	Per           int64 // ns
+	Burst         int64 // for buckets; other algorithms use Events
+	Keys          int
+	Algorithm     Algorithm
+	AllOperations bool // workloads include refunds, holds and bans
 
 	Without int  // nodes that do not define it until World.Define
 	Opaque  bool // peers cannot parse its text

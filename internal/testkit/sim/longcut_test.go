@@ -17,7 +17,7 @@ func TestLongPartition(t *testing.T) {
 	for seed := range seeds(t, testkit.Size(2, 6, 20)) {
 		runs++
 		w := New(Options{
-			Seed: seed, Nodes: 5, Joins: seed%2 == 0, Alone: true,
+			Seed: seed, Nodes: 5, Joins: seed%2 == 0, FirstNodeReady: true,
 			Lossy: true, // stale usage may be missing; the test checks below that no log record is lost
 			Net:   Net{Delay: Millisecond, Jitter: 5 * Millisecond, Loss: 0.05, Double: 0.05, Reorder: 0.1},
 			Limits: []Limit{

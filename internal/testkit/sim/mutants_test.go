@@ -80,17 +80,17 @@ func runLossy(seed uint64, m Mutant) error { return runAllFaults(8*seed, m) }
 // runBucketsOnly injects faults with only bucket limits, and no refunds.
 func runBucketsOnly(seed uint64, m Mutant) error {
 	o := Chaos(seed)
-	o.Mutant, o.Limits, o.PPM, o.Joins, o.Files = m, rules[:5], 0, false, false
+	o.Mutant, o.Limits, o.DriftPPM, o.Joins, o.Files = m, rules[:5], 0, false, false
 	w := New(o)
 	w.DiscoverAll(100 * Millisecond)
 	l := w.randomLoad()
-	l.Verbs = 0
+	l.NonTakeShare = 0
 	w.Drive(l, 2*Second)
 	for range 12 {
 		w.randomFault(w.between(0, 2*Second))
 	}
 	for to := 1; to < o.Nodes; to++ { // n0's deltas are merged for a while
-		w.At(300*Millisecond, func() { w.partition(0, to, false) })
+		w.At(300*Millisecond, func() { w.partition(0, to, framesAreLost) })
 		w.At(1600*Millisecond, func() { w.healPartition(0, to) })
 	}
 	if err := w.Run(2 * Second); err != nil {

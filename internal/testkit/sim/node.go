@@ -59,8 +59,8 @@ func (w *World) startNode(host int, offset int64, f *file) *Node {
 	n.own = make(map[int]ownLimit)
 	n.tallies = make([]tally, len(w.keys))
 	n.clock.offset = offset + Second
-	if w.opts.PPM > 0 {
-		n.clock.ppb = 1000 * w.between(-w.opts.PPM, w.opts.PPM)
+	if w.opts.DriftPPM > 0 {
+		n.clock.ppb = 1000 * w.between(-w.opts.DriftPPM, w.opts.DriftPPM)
 	}
 	n.table = table.New(table.Config{MaxKeys: 1024, Seed: [16]byte{1}, Record: true, Poke: n.poke, Now: n.now})
 	n.engine = replica.New(n.now(), w.engineConfig(n))
@@ -86,9 +86,9 @@ func (w *World) startNode(host int, offset int64, f *file) *Node {
 }
 
 func (w *World) engineConfig(n *Node) replica.Config {
-	cfg := replica.Config{Sync: w.opts.Sync, CutKeys: w.opts.CutKeys, Parse: parse, Wall: n.wall, Ledger: w.opts.Ledger, Send: func(f gossip.Frame) { n.send(f.To, f.Bytes()) }, Redial: n.redial, Note: n.note}
+	cfg := replica.Config{Sync: w.opts.Sync, CutKeys: w.opts.SnapshotStepKeys, Parse: parse, Wall: n.wall, Ledger: w.opts.Ledger, Send: func(f gossip.Frame) { n.send(f.To, f.Bytes()) }, Redial: n.redial, Note: n.note}
 	cfg.Ledger.Incarnation, cfg.Ledger.Seed, cfg.Ledger.Rand = n.id, 1, w.rand.Uint64
-	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.Alone && len(w.byID) == 0
+	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.FirstNodeReady && len(w.byID) == 0
 	cfg.Ledger.Compose = w.opts.Mutant.Compose
 	cfg.SkipRules, cfg.NeverOwns = w.opts.Mutant.Skip, n.released()
 	if !n.released() {

@@ -11,28 +11,28 @@ import (
 
 // Options describes a world. Durations are in nanoseconds of virtual time.
 type Options struct {
-	Seed      uint64
-	Nodes     int // default 5
-	Limits    []Limit
-	Net       Net
-	Sync      int64         // see replica.Config
-	Ledger    gossip.Config // times and bounds; the rest is filled in
-	PPM       int64         // the largest clock drift, in parts per million
-	Epoch     int64         // true time at virtual time 0; default a day in 2023
-	Skews     []int64       // by host, how far its wall clock is ahead; default 0
-	CutKeys   int           // see replica.Config
-	Joins     bool          // new nodes request a state transfer
-	Alone     bool          // the first node has no seeds, so it is ready at once
-	Files     bool          // nodes write state files, and read them when they start again
-	OldFiles  bool          // those have no provenance or basis, like the files of release 0.1.0
-	Released  []int         // hosts whose nodes never own keys, as in release 0.1.0
-	Overrides int           // number of override changes that RunWithFaults makes, in place of changing a limit
-	Severed   bool          // RunWithFaults ends with a partition so long that stale deltas are dropped
-	Lossy     bool          // log records may be lost, provided that they are counted
-	Reachable bool          // check the overshoot bound in full: constant delay, nothing lost, clocks of one speed
-	RateOnly  bool          // ignore the overshoot bound, so that the long-run rate can be seen to fail
-	Trace     io.Writer     // receives a line for each event; may be nil
-	Mutant    Mutant
+	Seed             uint64
+	Nodes            int // default 5
+	Limits           []Limit
+	Net              Net
+	Sync             int64         // see replica.Config
+	Ledger           gossip.Config // times and bounds; the rest is filled in
+	DriftPPM         int64         // the largest clock drift, in parts per million
+	Epoch            int64         // true time at virtual time 0; default a day in 2023
+	Skews            []int64       // by host, how far its wall clock is ahead; default 0
+	SnapshotStepKeys int           // see replica.Config.CutKeys
+	Joins            bool          // new nodes request a state transfer
+	FirstNodeReady   bool          // the first node has no seeds, so it is ready at once
+	Files            bool          // nodes write state files, and read them when they start again
+	OldFiles         bool          // those have no provenance or basis, like the files of release 0.1.0
+	Released         []int         // hosts whose nodes never own keys, as in release 0.1.0
+	Overrides        int           // number of override changes that RunWithFaults makes, in place of changing a limit
+	LongPartition    bool          // RunWithFaults ends with a partition so long that stale deltas are dropped
+	Lossy            bool          // log records may be lost, provided that they are counted
+	CheckFullBound   bool          // check the overshoot bound in full: constant delay, nothing lost, clocks of one speed
+	RateOnly         bool          // ignore the overshoot bound, so that the long-run rate can be seen to fail
+	Trace            io.Writer     // receives a line for each event; may be nil
+	Mutant           Mutant
 }
 
 // Net describes the network in the absence of partitions and broken streams.

@@ -43,7 +43,7 @@ var ownerLimits = []Limit{
 func newOwnerWorld(o Options) *ownerWorld {
 	faults := ownerFaults(o.Seed % uint64(faultLevels))
 	r := New(Options{Seed: o.Seed, Nodes: 1}) // for its random source
-	o.Nodes, o.Joins, o.Alone = int(r.between(3, 5)), true, true
+	o.Nodes, o.Joins, o.FirstNodeReady = int(r.between(3, 5)), true, true
 	if o.Nodes == 5 && r.chance(0.3) {
 		o.Released = []int{1}
 	}

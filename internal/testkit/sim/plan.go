@@ -6,7 +6,7 @@ func (w *World) RunWithFaults(last int64) error {
 	w.DiscoverAll(100 * Millisecond)
 	l := w.randomLoad()
 	if w.opts.Ledger.PartitionMemory > 0 {
-		l.Verbs = 0 // holds and bans must be remembered for longer than a frame can be delayed or duplicated
+		l.NonTakeShare = 0 // holds and bans must be remembered for longer than a frame can be delayed or duplicated
 	}
 	w.Drive(l, last)
 	if w.chance(0.3) {
@@ -32,10 +32,10 @@ func (w *World) RunWithFaults(last int64) error {
 	if w.opts.Files {
 		w.savePeriodically(last)
 	}
-	if w.opts.CutKeys > 0 {
+	if w.opts.SnapshotStepKeys > 0 {
 		w.donorDies(w.rand.IntN(len(w.nodes)), w.between(0, last))
 	}
-	if w.opts.Severed {
+	if w.opts.LongPartition {
 		w.At(last, func() { w.sever(2); w.Drive(l, 2*last) })
 		last *= 3
 	}
@@ -70,7 +70,7 @@ func (w *World) readable(host int) *file {
 }
 
 func (w *World) randomLoad() Load {
-	l := Load{PerSecond: float64(w.between(20, 300)), Hot: w.rand.Float64(), Both: 0.1, Verbs: 0.3}
+	l := Load{PerSecond: float64(w.between(20, 300)), Hot: w.rand.Float64(), Both: 0.1, NonTakeShare: 0.3}
 	if w.chance(0.5) {
 		l.Nodes = []float64{9, 1, 1, 1, 1}
 	}

@@ -29,15 +29,43 @@ func perSecond(events, burst int64) Limit {
 
 // In the names, b1000 is a burst of 1000, and 2× is traffic at twice the limit.
 var rateCases = []rateCase{
-	{"1000/s b1000, even, 2×", perSecond(1000, 1000), Load{PerSecond: 2000, Even: true}, 10 * Second, 0, false, 0.996, 0.996, 0.007},
-	{"the same, 5×", perSecond(1000, 1000), Load{PerSecond: 5000, Even: true}, 5 * Second, 0, false, 1, 1.004, 0.007},
-	{"90 % on one node, 2×", perSecond(1000, 1000), Load{PerSecond: 2000, Nodes: []float64{36, 1, 1, 1, 1}}, 5 * Second, 0, false, 1, 1, 0.007},
-	{"3/s at 10/s", perSecond(3, 3), Load{PerSecond: 10}, 60 * Second, 0, false, 1, 1, 0.03},
-	{"10/s at 100/s", perSecond(10, 10), Load{PerSecond: 100}, 30 * Second, 0, false, 1, 1, 0.03},
-	{"on/off, 5×", perSecond(1000, 1000), Load{PerSecond: 5000, On: Second, Off: Second}, 6 * Second, 0, false, 1, 1.01, 0.02},
-	{"100 takes on each at once, b100", perSecond(100, 100), Load{}, Second, 100, false, 5, 5, 0.01},
-	{"the same within 5 ms", perSecond(100, 100), Load{PerSecond: 100_000, Even: true}, 5 * Millisecond, 0, false, 2.25, 5, 0.3},
-	{"10,000/s b10, 2×", perSecond(10_000, 10), Load{PerSecond: 20_000}, Second, 0, false, 0.944, 0.797, 0.1},
+	{
+		name: "1000/s b1000, even, 2×", limit: perSecond(1000, 1000), load: Load{PerSecond: 2000, Even: true},
+		duration: 10 * Second, wantAt1ms: 0.996, wantAt20ms: 0.996, tolerance: 0.007,
+	},
+	{
+		name: "the same, 5×", limit: perSecond(1000, 1000), load: Load{PerSecond: 5000, Even: true}, duration: 5 * Second,
+		wantAt1ms: 1, wantAt20ms: 1.004, tolerance: 0.007,
+	},
+	{
+		name: "90 % on one node, 2×", limit: perSecond(1000, 1000),
+		load: Load{PerSecond: 2000, Nodes: []float64{36, 1, 1, 1, 1}}, duration: 5 * Second, wantAt1ms: 1, wantAt20ms: 1,
+		tolerance: 0.007,
+	},
+	{
+		name: "3/s at 10/s", limit: perSecond(3, 3), load: Load{PerSecond: 10}, duration: 60 * Second, wantAt1ms: 1,
+		wantAt20ms: 1, tolerance: 0.03,
+	},
+	{
+		name: "10/s at 100/s", limit: perSecond(10, 10), load: Load{PerSecond: 100}, duration: 30 * Second, wantAt1ms: 1,
+		wantAt20ms: 1, tolerance: 0.03,
+	},
+	{
+		name: "on/off, 5×", limit: perSecond(1000, 1000), load: Load{PerSecond: 5000, On: Second, Off: Second},
+		duration: 6 * Second, wantAt1ms: 1, wantAt20ms: 1.01, tolerance: 0.02,
+	},
+	{
+		name: "100 takes on each at once, b100", limit: perSecond(100, 100), load: Load{}, duration: Second, burst: 100,
+		wantAt1ms: 5, wantAt20ms: 5, tolerance: 0.01,
+	},
+	{
+		name: "the same within 5 ms", limit: perSecond(100, 100), load: Load{PerSecond: 100_000, Even: true},
+		duration: 5 * Millisecond, wantAt1ms: 2.25, wantAt20ms: 5, tolerance: 0.3,
+	},
+	{
+		name: "10,000/s b10, 2×", limit: perSecond(10_000, 10), load: Load{PerSecond: 20_000}, duration: Second,
+		wantAt1ms: 0.944, wantAt20ms: 0.797, tolerance: 0.1,
+	},
 }
 
 // The long-run rate is that of one central bucket under any traffic pattern, and the overshoot bound holds
@@ -74,14 +102,14 @@ func TestRates(t *testing.T) {
 
 // run runs the workload on five nodes with the given one-way delay, and checks the long-run rate.
 func (r rateCase) run(seed uint64, delay int64, mutant Mutant) (*World, error) {
-	w := New(Options{Seed: seed, Limits: []Limit{r.limit}, Net: Net{Delay: delay}, Reachable: true, RateOnly: r.rateOnly, Mutant: mutant})
+	w := New(Options{Seed: seed, Limits: []Limit{r.limit}, Net: Net{Delay: delay}, CheckFullBound: true, RateOnly: r.rateOnly, Mutant: mutant})
 	w.DiscoverAll(Millisecond)
 	if err := w.Run(2 * Second); err != nil {
 		return w, err
 	}
 	began := w.now
 	if r.burst > 0 {
-		w.Burst(0, 0, r.burst)
+		w.Burst(firstLimit, firstKey, r.burst)
 	} else {
 		w.Drive(r.load, r.duration)
 	}

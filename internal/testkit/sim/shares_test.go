@@ -8,7 +8,11 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// The central bucket is the reference: a single token bucket that receives the requests of all nodes. A key's
+// granted is the events that this bucket has allowed, and its total is those that the cluster has.
+
 // runOverload offers a limit five times its rate for 20 s. It returns the events that each node allows.
+// With even, requests arrive at equal intervals and round-robin, instead of at random.
 func runOverload(o Options, even bool, prepare func(*World)) (*World, []int64, error) {
 	o.Net.Delay = 250 * Microsecond
 	w := New(o)
@@ -32,7 +36,7 @@ func checkShares(t *testing.T, w *World, allowed []int64, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	worst := float64(slices.Min(allowed)) * float64(len(allowed)) / float64(w.keys[0].granted)
+	worst := float64(slices.Min(allowed)) * float64(len(allowed)) / float64(w.keys[0].granted) // 1 is an equal share
 	t.Logf("worst share %.2f; total %d, central %d", worst, w.keys[0].total, w.keys[0].granted)
 	if worst < 0.5 {
 		t.Errorf("the nodes allowed %v, want each to have at least half of an equal share", allowed)
@@ -40,7 +44,7 @@ func checkShares(t *testing.T, w *World, allowed []int64, err error) {
 }
 
 // Under sustained overload no node starves, and the total is within 1% of a central bucket's. ppm is the
-// clock drift.
+// clock drift, in parts per million.
 func TestShares(t *testing.T) {
 	testkit.Long(t)
 	for _, rate := range []int64{100, 1000} {
@@ -48,11 +52,12 @@ func TestShares(t *testing.T) {
 			for _, even := range []bool{false, true} {
 				for _, ppm := range []int64{0, 100} {
 					cheap := ppm > 0 && (nodes == 3 || nodes == 5 && rate == 100)
-					if !testkit.Size(cheap && nodes == 3 && rate == 100, cheap, true) {
+					cheapest := cheap && nodes == 3 && rate == 100
+					if runsAtThisLevel := testkit.Size(cheapest, cheap, true); !runsAtThisLevel {
 						continue
 					}
 					t.Run(fmt.Sprintf("rate=%d,nodes=%d,even=%v,ppm=%d", rate, nodes, even, ppm), func(t *testing.T) {
-						o := Options{Nodes: nodes, Limits: []Limit{perSecond(rate, rate)}, PPM: ppm, Reachable: ppm == 0}
+						o := Options{Nodes: nodes, Limits: []Limit{perSecond(rate, rate)}, DriftPPM: ppm, CheckFullBound: ppm == 0}
 						w, allowed, err := runOverload(o, even, func(*World) {})
 						checkShares(t, w, allowed, err)
 						if k := w.keys[0]; 100*max(k.total-k.granted, k.granted-k.total) > k.granted {
@@ -68,9 +73,10 @@ func TestShares(t *testing.T) {
 // No node starves even if its balance starts 50 events below its peers'. A partition can leave balances much
 // further apart than network delay does.
 func TestSharesOfDistantReplicas(t *testing.T) {
-	w, allowed, err := runOverload(Options{Nodes: 3, Limits: []Limit{perSecond(100, 100)}}, false, func(w *World) {
+	const even = false
+	w, allowed, err := runOverload(Options{Nodes: 3, Limits: []Limit{perSecond(100, 100)}}, even, func(w *World) {
 		n, l := w.nodes[0], w.nodes[0].limits[0]
-		n.table.Hold(l, l.Hash(w.keys[0].name), n.now(), 50)
+		n.table.Hold(l, l.Hash(w.keys[0].name), n.now(), 50) // directly in the table, so no peer learns of it
 	})
 	checkShares(t, w, allowed, err)
 }

@@ -1,10 +1,10 @@
 package sim
 
-// randomOperation performs an operation other than a take, if the limit that it picks has Verbs set.
+// randomOperation performs an operation other than a take, if the limit that it picks has AllOperations set.
 // Holds and bans end either during the run or long after it, so that an idle cluster agrees on them.
 func (w *World) randomOperation(host int) {
 	limit := w.rand.IntN(len(w.opts.Limits))
-	if !w.opts.Limits[limit].Verbs {
+	if !w.opts.Limits[limit].AllOperations {
 		return
 	}
 	k := w.rand.IntN(w.opts.Limits[limit].Keys)
@@ -62,7 +62,7 @@ func (w *World) randomCancel() {
 	g := w.grants[i]
 	w.grants[i] = w.grants[last]
 	w.grants = w.grants[:last]
-	if g.key.Verbs {
+	if g.key.AllOperations {
 		w.Cancel(g)
 	}
 }

@@ -22,7 +22,7 @@ func threeNodes(l Limit) *World {
 func checkAllRemaining(t *testing.T, w *World, what string, want int64) {
 	t.Helper()
 	for host := range w.nodes {
-		if got := w.Peek(host, 0, 0); got != want {
+		if got := w.Peek(host, firstLimit, firstKey); got != want {
 			t.Errorf("%s: got %d left on node %d, want %d", what, got, host, want)
 		}
 	}
@@ -48,11 +48,11 @@ func TestHoldsSettleOrExpire(t *testing.T) {
 		w.restart(2)
 		_ = w.Run(2500 * Millisecond)
 		for host := range 2 {
-			if got := w.Peek(host, 0, 0); got != 113 {
+			if got := w.Peek(host, firstLimit, firstKey); got != 113 {
 				t.Errorf("algorithm %d: got %d left with a hold whose node is dead, want 113", l.Algorithm, got)
 			}
 		}
-		if got := w.Peek(2, 0, 0); got != 113 {
+		if got := w.Peek(2, firstLimit, firstKey); got != 113 {
 			t.Errorf("algorithm %d: got %d left after a restart, want 113: both holds are replicated again", l.Algorithm, got)
 		}
 		_ = w.Run(500 * Millisecond)
@@ -90,7 +90,7 @@ func TestReturnedTwice(t *testing.T) {
 		w.Take(0, Request{Key: 0, N: 10})
 		_ = w.Run(300 * Millisecond)
 		w.Return(1, Request{Key: 0, N: 10})
-		w.Reset(2, 0, 0)
+		w.Reset(2, firstLimit, firstKey)
 		_ = w.Run(300 * Millisecond)
 		checkAllRemaining(t, w, "refunded twice", 100)
 		w.Take(1, Request{Key: 0, N: 14})
@@ -108,16 +108,16 @@ func TestReturnedTwice(t *testing.T) {
 func TestBansAgree(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := threeNodes(l)
-		w.Ban(0, 0, 0, 3600*Second)
+		w.Ban(0, firstLimit, firstKey, 3600*Second)
 		_ = w.Run(200 * Millisecond)
 		checkAllRemaining(t, w, "banned", 0)
-		w.partition(1, 2, true)
-		w.partition(2, 1, true)
-		w.Ban(1, 0, 0, 0) // lifts the ban
+		w.partition(1, 2, framesWait)
+		w.partition(2, 1, framesWait)
+		w.Ban(1, firstLimit, firstKey, 0) // lifts the ban
 		_ = w.Run(200 * Millisecond)
-		w.Ban(0, 0, 0, 600*Second) // node 0 has received the lift
+		w.Ban(0, firstLimit, firstKey, 600*Second) // node 0 has received the lift
 		_ = w.Run(200 * Millisecond)
-		w.Ban(2, 0, 0, 0)
+		w.Ban(2, firstLimit, firstKey, 0)
 		if err := w.Converge(10 * Second); err != nil {
 			t.Error(err)
 		}
@@ -134,16 +134,16 @@ func TestRecordsOfTheDead(t *testing.T) {
 		"graceful leave": func(w *World) { w.leave(0, Millisecond) },
 	} {
 		w := threeNodes(l)
-		w.partition(0, 2, false)
-		w.Ban(0, 0, 0, 3600*Second)
+		w.partition(0, 2, framesAreLost)
+		w.Ban(0, firstLimit, firstKey, 3600*Second)
 		w.Hold(0, Request{Key: 1, N: 40}, 3600*Second)
 		_ = w.Run(200 * Millisecond)
 		end(w)
 		_ = w.Run(4 * Second)
-		if got := w.Peek(2, 0, 0); got != 0 {
+		if got := w.Peek(2, firstLimit, firstKey); got != 0 {
 			t.Errorf("%s: got %d left of a banned key, want 0", name, got)
 		}
-		if got := w.Peek(2, 0, 1); got != 60 {
+		if got := w.Peek(2, firstLimit, secondKey); got != 60 {
 			t.Errorf("%s: got %d left beside a hold of 40, want 60", name, got)
 		}
 		if err := w.Converge(10 * Second); err != nil {

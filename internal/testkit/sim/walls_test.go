@@ -31,7 +31,7 @@ func TestClusterTime(t *testing.T) {
 		if err := w.Run(25 * Second); err != nil {
 			t.Error(err)
 		}
-		if got, most := w.clusterTimeSpread(), o.Net.Delay+o.Net.Jitter+25*o.PPM*2*Microsecond; got > most {
+		if got, most := w.clusterTimeSpread(), o.Net.Delay+o.Net.Jitter+25*o.DriftPPM*2*Microsecond; got > most {
 			t.Errorf("seed %d: got %d µs apart, want at most %d: %v", seed, got/Microsecond, most/Microsecond, o.Skews)
 		}
 	}
@@ -72,17 +72,17 @@ func TestWallClockJumpsOnStandaloneNode(t *testing.T) {
 			_ = w.Run(Second)
 			w.SetWall(0, jump)
 			_ = w.Run(Second)
-			if got := w.Peek(0, 0, 0); got != 0 {
+			if got := w.Peek(0, firstLimit, firstKey); got != 0 {
 				t.Errorf("algorithm %d, %d s: got %d left after the jump, want 0", l.Algorithm, jump/Second, got)
 			}
 			if err := w.Run(3000 * Second); err != nil {
 				t.Error(err)
 			}
-			if got := w.Peek(0, 0, 0); l.Algorithm == FixedWindow && got != 50 {
+			if got := w.Peek(0, firstLimit, firstKey); l.Algorithm == FixedWindow && got != 50 {
 				t.Errorf("%d s: got %d left in the next hour, want 50", jump/Second, got)
 			}
-			if _ = w.Run(3600 * Second); w.Peek(0, 0, 0) != 50 {
-				t.Errorf("algorithm %d, %d s: got %d left an hour later, want 50", l.Algorithm, jump/Second, w.Peek(0, 0, 0))
+			if _ = w.Run(3600 * Second); w.Peek(0, firstLimit, firstKey) != 50 {
+				t.Errorf("algorithm %d, %d s: got %d left an hour later, want 50", l.Algorithm, jump/Second, w.Peek(0, firstLimit, firstKey))
 			}
 		}
 	}

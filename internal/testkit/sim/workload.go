@@ -2,15 +2,15 @@ package sim
 
 // Load describes traffic. Requests arrive at random times, nodes and keys, at a mean rate of PerSecond.
 type Load struct {
-	PerSecond float64
-	Even      bool      // requests arrive at equal intervals, round-robin
-	Nodes     []float64 // the share of each node; default equal
-	Limits    []int     // the limits to use; default all
-	Most      int64     // the most events per request; default 1
-	Hot       float64   // the share that goes to the first key of its limit
-	Both      float64   // the share of requests for two limits at once
-	Verbs     float64   // the share of operations other than takes
-	On, Off   int64     // durations of traffic and pauses; 0: no pauses
+	PerSecond    float64
+	Even         bool      // requests arrive at equal intervals, round-robin
+	Nodes        []float64 // the share of each node; default equal
+	Limits       []int     // the limits to use; default all
+	Most         int64     // the most events per request; default 1
+	Hot          float64   // the share that goes to the first key of its limit
+	Both         float64   // the share of requests for two limits at once
+	NonTakeShare float64   // the share of operations other than takes
+	On, Off      int64     // durations of traffic and pauses; 0: no pauses
 }
 
 // Drive starts a load that runs for the duration last.
@@ -40,7 +40,7 @@ func (w *World) sendRequest(l *Load, turn int) {
 	if !l.Even {
 		host = w.pick(l.Nodes)
 	}
-	if w.chance(l.Verbs) {
+	if w.chance(l.NonTakeShare) {
 		w.randomOperation(host)
 		return
 	}
