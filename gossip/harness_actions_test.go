@@ -11,17 +11,20 @@ func (r *randomRun) logRandomUpdate() {
 		return
 	}
 	if r.rand.IntN(4) == 0 {
-		r.putRandomRecord(n)
+		r.putRandomHoldOrBan(n)
 		return
 	}
+
 	var entries []Entry
 	keys := 1 + r.rand.IntN(12)
 	if keys == 12 {
-		keys = minPacked
+		keys = minPacked // enough for the log to store the flush encoded
 	}
 	for i := range keys {
 		e := Entry{Limit: 1, Hash: uint64(i), N: r.rand.Int64N(20) - 5, Start: n.time() - r.rand.Int64N(100*ms) + r.rand.Int64N(2)*30*ms}
 		entries = append(entries, e)
+
+		// Most keys also get a delta in the current window, and some in the previous one too.
 		if per := []int64{0, 100 * ms, 500 * ms, 60_000 * ms}[r.rand.IntN(4)]; per != 0 {
 			e.Start, e.Per = r.now-r.now%per, per // this node's clock agrees with the cluster's
 			if entries = append(entries, e); r.rand.IntN(2) == 0 {
@@ -33,21 +36,22 @@ func (r *randomRun) logRandomUpdate() {
 	n.append(entries)
 }
 
-// putRandomRecord makes n set or lift a ban, open a hold, or settle any node's hold.
-func (r *randomRun) putRandomRecord(n *node) {
+// putRandomHoldOrBan makes n set or lift a ban, open a hold, or settle any node's hold.
+func (r *randomRun) putRandomHoldOrBan(n *node) {
 	until := n.time() + r.rand.Int64N(3000*ms)
 	if r.rand.IntN(2) == 0 {
-		until = n.time() + 1e12
+		until = n.time() + 1_000_000*ms
 	}
-	x := Record{Kind: RecordBan, Limit: 1, Hash: r.rand.Uint64N(3), Open: r.rand.IntN(2) == 0, Until: until, Label: "somebody"}
+
+	record := Record{Kind: RecordBan, Limit: 1, Hash: r.rand.Uint64N(3), Open: r.rand.IntN(2) == 0, Until: until, Label: "somebody"}
 	if r.rand.IntN(2) == 0 {
-		x = Record{Kind: RecordHold, Limit: 2, Hash: r.rand.Uint64N(3), Maker: n.id, ID: uint64(len(r.puts)), Open: true, N: 100, Start: n.time(), Until: until}
+		record = Record{Kind: RecordHold, Limit: 2, Hash: r.rand.Uint64N(3), Maker: n.id, ID: uint64(len(r.puts)), Open: true, N: 100, Start: n.time(), Until: until}
 		if holds := n.Records(RecordHold); len(holds) > 0 && r.rand.IntN(2) == 0 {
-			x = holds[r.rand.IntN(len(holds))]
-			x.Open, x.N = false, r.rand.Int64N(100)
+			record = holds[r.rand.IntN(len(holds))]
+			record.Open, record.N = false, r.rand.Int64N(100)
 		} else if r.rand.IntN(2) == 0 {
-			x.Start, x.Per = r.now-r.now%(500*ms), 500*ms
+			record.Start, record.Per = r.now-r.now%(500*ms), 500*ms
 		}
 	}
-	n.put(x)
+	n.put(record)
 }

@@ -1,6 +1,8 @@
 package gossip
 
-// version names one version of a record.
+// This file has the oracle's checks of holds and bans. Here, a record is a hold or ban, and not a log record.
+
+// version identifies one version of a record.
 type version struct {
 	key             RecordKey
 	version, writer uint64
@@ -13,22 +15,25 @@ func versionOf(r *Record) version { return version{r.Key(), r.Version, r.Writer}
 func (n *node) put(r Record) bool {
 	n.w.t.Helper()
 	old, known := n.Record(r.Key())
-	ok := n.Put(n.time(), r)
-	if ok {
-		got, there := n.Record(r.Key())
-		if !there || got.Writer != n.id || known && !got.NewerThan(&old) {
-			n.w.t.Fatalf("%s put %+v and has %+v, %v; want a newer version written by this node", n.name, r, got, there)
+	accepted := n.Put(n.time(), r)
+	if accepted {
+		got, stored := n.Record(r.Key())
+		if !stored || got.Writer != n.id || known && !got.NewerThan(&old) {
+			n.w.t.Fatalf("%s put %+v and has %+v, %v; want a newer version written by this node", n.name, r, got, stored)
 		}
 		n.newestRecords[r.Key()] = got
+
+		// Convert its times from this node's clock to the world's.
 		got.Until, got.life = got.Until-n.clock, got.life-n.clock
 		if got.Per == 0 {
 			got.Start -= n.clock
 		}
 		n.w.puts[versionOf(&got)] = got
 	}
+
 	n.trackLogged(nil)
 	n.collect()
-	return ok
+	return accepted
 }
 
 // auditRecordUpdate checks a received record. It must be newer than this node's version, and equal to what
@@ -39,32 +44,37 @@ func (n *node) auditRecordUpdate(update RecordNews) {
 		n.w.t.Helper()
 		n.w.t.Fatalf("%s: record update %+v %s", n.name, update, why)
 	}
-	r := update.New
-	written, put := n.w.puts[versionOf(&r)]
-	if !put {
+
+	got := update.New
+	written, wasWritten := n.w.puts[versionOf(&got)]
+	if !wasWritten {
 		fail("has a version that no node wrote")
 	}
-	r.Until -= n.clock
-	late := r.Until - written.Until
-	if r.Per == 0 {
-		if r.Start -= n.clock; r.Start-written.Start != late {
+
+	// Check each time on the world's clock, and then overwrite it, so that != compares only the other fields.
+	got.Until -= n.clock
+	shift := got.Until - written.Until
+	if got.Per == 0 {
+		if got.Start -= n.clock; got.Start-written.Start != shift {
 			fail("has Start and Until shifted by different amounts")
 		}
-		r.Start = written.Start
+		got.Start = written.Start
 	}
-	if r.life -= n.clock; r.life < written.life {
+	if got.life -= n.clock; got.life < written.life {
 		fail("has a shorter life than its writer gave it")
 	}
-	if r.Until, r.life = written.Until, written.life; late < 0 || r != written {
+	if got.Until, got.life = written.Until, written.life; shift < 0 || got != written {
 		fail("differs from what its writer put")
 	}
-	had, known := n.newestRecords[r.Key()]
-	if known && had.life+n.cfg.PartitionMemory > n.time() && !update.Known {
+
+	// The update must follow the version that this node had.
+	previous, known := n.newestRecords[got.Key()]
+	if known && previous.life+n.cfg.PartitionMemory > n.time() && !update.Known {
 		fail("has Known unset, although the node should remember the record")
 	}
-	had.life = update.Old.life // which may have become longer meanwhile
-	if update.Known && (update.Old != had || !update.New.NewerThan(&update.Old)) {
+	previous.life = update.Old.life // which may have become longer meanwhile
+	if update.Known && (update.Old != previous || !update.New.NewerThan(&update.Old)) {
 		fail("is not newer than the node's version, or has another version as Old")
 	}
-	n.newestRecords[r.Key()] = update.New
+	n.newestRecords[got.Key()] = update.New
 }

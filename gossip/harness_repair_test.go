@@ -9,17 +9,18 @@ func (n *node) runRepair() (next int64) {
 		return math.MaxInt64
 	}
 	next = n.Repair(n.time(), n)
+
 	for id, before := range n.beforeCopy {
 		origin := n.w.node(id)
-		h := n.appliedLogOf(origin)
-		for c, now := range n.vectorOf(origin) {
-			if now.N <= before[c].N {
+		applied := n.appliedLogOf(origin)
+		for chunk, after := range n.vectorOf(origin) {
+			if after.N <= before[chunk].N {
 				continue
 			}
-			h.high[c] = max(h.high[c], now.N)
-			for k, v := range sumOf(origin.logged[before[c].N:now.N]) {
-				if ChunkOf(k.hash) == c {
-					h.sums[k] += v
+			applied.high[chunk] = max(applied.high[chunk], after.N)
+			for k, v := range sumOf(origin.logged[before[chunk].N:after.N]) {
+				if ChunkOf(k.hash) == chunk {
+					applied.sums[k] += v
 				}
 			}
 		}
@@ -28,7 +29,8 @@ func (n *node) runRepair() (next int64) {
 	return next
 }
 
-// resumeRepair ends skipRepair, and waits long enough for a merge of last resort.
+// resumeRepair ends skipRepair. It waits long enough for repair's last resort, which keeps each key's higher
+// count.
 func (w *world) resumeRepair() {
 	w.t.Helper()
 	w.skipRepair = false
@@ -55,22 +57,25 @@ func (n *node) Reconcile(_ int64, c *Comparison) (outcome Outcome, err error) {
 			n.beforeCopy[origin.id] = n.vectorOf(origin)
 		}
 	}
+
+	// By key: the donor's count minus this node's.
 	lacking := countsOf(c.Chunk)
 	for _, r := range n.rows(c.From, c.To) {
 		lacking[r.Hash] -= r.Counts[0]
 	}
-	for hash, v := range lacking {
-		switch r := c.Resolve(hash); {
-		case v == 0:
-		case r == ExpectEqual && c.Whole: // a sample may differ if an origin stopped delivering meanwhile
-			n.w.t.Fatalf("%s differs from node %d by %d in key %d, with the same updates", n.name, c.Donor, -v, hash)
-		case r == KeepLocal, r != TakePeer && v < 0:
+
+	for hash, events := range lacking {
+		switch resolution := c.Resolve(hash); {
+		case events == 0:
+		case resolution == ExpectEqual && c.Whole: // a sample may differ if an origin stopped delivering meanwhile
+			n.w.t.Fatalf("%s differs from node %d by %d in key %d, with the same updates", n.name, c.Donor, -events, hash)
+		case resolution == KeepLocal, resolution != TakePeer && events < 0:
 			outcome.Ahead++
 		default:
 			outcome.Behind++
 			if c.Whole {
-				n.snapshotCounts[hash] += v
-				c.Corrected(hash, r)
+				n.snapshotCounts[hash] += events
+				c.Corrected(hash, resolution)
 			}
 		}
 	}

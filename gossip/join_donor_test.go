@@ -35,15 +35,14 @@ func newCluster(w *world, nodes int, change ...func(*Config)) (all []*node) {
 	return all
 }
 
-// runUntilChunks runs in steps of 1 ms until n has loaded the given number of chunks, or is ready. It calls
-// each before every step.
-func (w *world) runUntilChunks(n *node, chunks int, each func()) {
+// runUntilChunks runs in steps of 1 ms until n has loaded the given number of chunks, or is ready.
+func (w *world) runUntilChunks(n *node, chunks int, beforeStep func()) {
 	w.t.Helper()
 	for range 20_000 {
 		if !n.Joining() || n.Loaded() >= chunks {
 			return
 		}
-		each()
+		beforeStep()
 		w.runFor(ms)
 	}
 	w.t.Fatalf("%s has %d chunks, want %d", n.name, n.Loaded(), chunks)
@@ -96,48 +95,53 @@ func (n *node) retainedNumbers() (numbers []originSeq) {
 func TestDonorDiesHalfWay(t *testing.T) {
 	testkit.Long(t)
 	for _, deathReported := range []bool{true, false} {
-		for at := 8; at < Chunks; at += 8 {
+		for loaded := 8; loaded < Chunks; loaded += 8 {
 			w := newWorld(t)
 			all := newCluster(w, 3)
-			n := w.addNode("n", joins(false))
+			joiner := w.addNode("n", startsJoining)
 			total := int64(8 * (1 + 2 + 3))
-			connect(append(all, n)...)
-			w.runUntilChunks(n, at, func() {
-				n.consumeOnEightKeys(1000)
+			connect(append(all, joiner)...)
+			w.runUntilChunks(joiner, loaded, func() {
+				joiner.consumeOnEightKeys(1000)
 				total += 8 * 1000
 			})
-			donor := n.donorOf(all)
+
+			donor := joiner.donorOf(all)
 			w.crash(donor)
 			all = slices.DeleteFunc(all, func(m *node) bool { return m == donor })
 			if deathReported {
-				n.closeStream(donor)
-				n.markDead(donor)
+				joiner.closeStream(donor)
+				joiner.markDead(donor)
 			}
+
+			// The survivors consume in each of the first 20 ms, and then every 100 ms.
 			step := 0
-			w.runUntilChunks(n, Chunks, func() {
+			w.runUntilChunks(joiner, Chunks, func() {
 				if step++; step > 20 && step%100 > 0 {
 					return
 				}
-				for i, m := range append(all, n) {
+				for i, m := range append(all, joiner) {
 					m.consumeOnEightKeys(10 << i)
 					total += 8 * 10 << i
 				}
 			})
-			if n.join != nil || n.missing > 0 {
-				t.Fatalf("at %d: joining %v, %d chunks missing; want false, 0", at, n.Joining(), n.missing)
+
+			if joiner.join != nil || joiner.missing > 0 {
+				t.Fatalf("death after %d chunks: joining %v, %d chunks missing; want false, 0", loaded, joiner.Joining(), joiner.missing)
 			}
-			if got := len(n.donors()); got != 2 {
-				t.Errorf("at %d: got chunks from %d donors, want 2", at, got)
+			if got := len(joiner.donors()); got != 2 {
+				t.Errorf("death after %d chunks: got chunks from %d donors, want 2", loaded, got)
 			}
-			if n.sources[all[0].id].applied.each == nil {
+			if joiner.sources[all[0].id].applied.each == nil {
 				t.Error("setup: all chunks have the same applied number, want different ones")
 			}
-			for _, m := range append(all, n) {
+
+			for _, m := range append(all, joiner) {
 				m.closeStream(donor)
 				m.markDead(donor)
 			}
 			w.runFor(5000 * ms)
-			w.checkConverged(total, append(all, n)...)
+			w.checkConverged(total, append(all, joiner)...)
 		}
 	}
 }
@@ -145,38 +149,43 @@ func TestDonorDiesHalfWay(t *testing.T) {
 // A joining node survives an invalid chunk from a donor that has left gracefully, and whose link is therefore
 // gone.
 func TestInvalidChunkFromDonorThatLeft(t *testing.T) {
+	const msgpackNil = 0xc0 // not a valid list of rows
 	w := newWorld(t)
 	all := newCluster(w, 2)
-	n := w.addNode("n", joins(false))
-	connect(append(all, n)...)
-	w.runUntilChunks(n, 8, func() {})
-	donor := n.donorOf(all)
-	s := n.sources[donor.id]
-	h := header{kind: kindChunk, origin: donor.id, peer: n.id, session: s.session, nonce: s.nonce}
+	joiner := w.addNode("n", startsJoining)
+	connect(append(all, joiner)...)
+	w.runUntilChunks(joiner, 8, func() {})
+
+	donor := joiner.donorOf(all)
+	source := joiner.sources[donor.id]
+	h := header{kind: kindChunk, origin: donor.id, peer: joiner.id, session: source.session, nonce: source.nonce}
 	for _, frame := range [][]byte{
-		encodeFrame(header{kind: kindGoodbye, origin: donor.id, peer: n.id}, nil),
-		encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, []byte{0xc0}),
+		encodeFrame(header{kind: kindGoodbye, origin: donor.id, peer: joiner.id}, nil),
+		encodeChunk(h, &chunk{Request: joiner.join.request, From: joiner.join.chunk, To: Chunks, Parts: 1, Numbers: joiner.retainedNumbers()}, []byte{msgpackNil}),
 	} {
-		_ = n.Receive(w.now, donor.id, frame)
+		_ = joiner.Receive(w.now, donor.id, frame)
 	}
-	n.collect()
-	if n.donorOf(all) == donor {
+	joiner.collect()
+	if joiner.donorOf(all) == donor {
 		t.Error("the node that left is still the donor, want another")
 	}
-	w.runUntilChunks(n, Chunks, func() {})
+
+	w.runUntilChunks(joiner, Chunks, func() {})
 	w.runFor(1000 * ms)
-	w.checkConverged(8*3, append(all, n)...)
+	w.checkConverged(8*(1+2), append(all, joiner)...)
 }
 
 // If a donor's response is invalid or too large, the joining node tries another donor instead of
 // repeating the request.
 func TestInvalidResponseChangesTheDonor(t *testing.T) {
+	const msgpackNil = 0xc0 // not a valid list of rows
 	for name, response := range map[string]func(*node, header) []byte{
 		"malformed rows": func(n *node, h header) []byte {
-			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, []byte{0xc0})
+			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, []byte{msgpackNil})
 		},
 		"a key of another chunk": func(n *node, h header) []byte {
-			body := encodeRows(0, nil, []Row{{Limit: 1, Hash: 1}}, nil, 1000)[0]
+			const snapshotAt, keyInChunk0, maxFrame = 0, 1, 1000
+			body := encodeRows(snapshotAt, nil, []Row{{Limit: 1, Hash: keyInChunk0}}, nil, maxFrame)[0]
 			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.retainedNumbers()}, body)
 		},
 		"endless parts": func(n *node, h header) []byte {
@@ -185,13 +194,15 @@ func TestInvalidResponseChangesTheDonor(t *testing.T) {
 	} {
 		w := newWorld(t)
 		all := newCluster(w, 2)
-		n := w.addNode("n", joins(false))
+		n := w.addNode("n", startsJoining)
 		connect(append(all, n)...)
 		w.runUntilChunks(n, 8, func() {})
+
+		// Replace the donor's next response with the invalid one.
 		donor := n.donorOf(all)
 		w.intercept(sentBy(donor, kindChunk))
-		s, chunksBefore := n.sources[donor.id], len(n.chunks)
-		h := header{kind: kindChunk, origin: donor.id, peer: n.id, session: s.session, nonce: s.nonce}
+		source, chunksBefore := n.sources[donor.id], len(n.chunks)
+		h := header{kind: kindChunk, origin: donor.id, peer: n.id, session: source.session, nonce: source.nonce}
 		var err error
 		for i := 0; i < 100 && err == nil; i++ {
 			err = n.Receive(w.now, donor.id, response(n, h))
@@ -200,6 +211,7 @@ func TestInvalidResponseChangesTheDonor(t *testing.T) {
 		if err == nil || len(n.chunks) > chunksBefore {
 			t.Errorf("%s: got error %v, %d chunks merged; want an error and 0", name, err, len(n.chunks)-chunksBefore)
 		}
+
 		w.runUntilChunks(n, Chunks, func() {
 			_ = n.Receive(w.now, donor.id, response(n, h)) // the first donor keeps sending
 			n.collect()
@@ -208,25 +220,27 @@ func TestInvalidResponseChangesTheDonor(t *testing.T) {
 			t.Errorf("%s: got donors %v, %d chunks missing; want two donors and 0", name, got, n.missing)
 		}
 		w.runFor(1000 * ms)
-		w.checkConverged(8*3, append(all, n)...)
+		w.checkConverged(8*(1+2), append(all, n)...)
 	}
 }
 
 // Each part of a donor's response counts once, even if parts are lost, duplicated or reordered.
 func TestChunkPartsCountOnce(t *testing.T) {
+	const keys = 60 // all in the first two chunks, so that one response needs many frames
 	for seed := range testkit.Seeds(t, testkit.Size(8, 40, 40)) {
 		w := newSeededWorld(t, seed)
 		all := newCluster(w, 2, func(c *Config) { c.MaxFrame, c.Window = 100, 2 })
 		var entries []Entry
-		for i := range 60 {
+		for i := range keys {
 			entries = append(entries, Entry{Limit: 1, Hash: uint64(i) << 53, N: 1, Start: w.now})
 		}
 		all[0].append(entries)
 		w.runFor(1000 * ms)
-		n := w.addNode("n", joins(false))
-		connect(append(all, n)...)
+
+		joiner := w.addNode("n", startsJoining)
+		connect(append(all, joiner)...)
 		for range 4000 {
-			if !n.Joining() {
+			if !joiner.Joining() {
 				break
 			}
 			for _, m := range w.nodes() {
@@ -240,15 +254,17 @@ func TestChunkPartsCountOnce(t *testing.T) {
 			})
 			w.now += ms
 			for _, p := range due {
-				for range []int{1, 1, 1, 0, 2}[w.rand.IntN(5)] {
+				copies := []int{1, 1, 1, 0, 2}[w.rand.IntN(5)]
+				for range copies {
 					w.deliver(p)
 				}
 			}
 		}
+
 		w.runFor(3000 * ms)
-		w.checkConverged(8*3+60, append(all, n)...)
-		if n.missing > 0 {
-			t.Errorf("seed %d: %d chunks missing, want 0", seed, n.missing)
+		w.checkConverged(8*(1+2)+keys, append(all, joiner)...)
+		if joiner.missing > 0 {
+			t.Errorf("seed %d: %d chunks missing, want 0", seed, joiner.missing)
 		}
 	}
 }
@@ -256,37 +272,46 @@ func TestChunkPartsCountOnce(t *testing.T) {
 // If no donor responds in time, the joining node becomes ready with what it has, reports that, and
 // receives all later updates. Its counts never exceed the true usage.
 func TestJoinDeadline(t *testing.T) {
-	for _, chunks := range []int{0, 8, 32} {
+	const (
+		timeout     = 4000 * ms
+		perKey      = 1 + 2 + 3   // events from newCluster, on one key in every eighth chunk
+		laterEvents = 4 * 8 * 100 // 4 nodes consume 100 events on each of 8 keys
+	)
+	for _, loaded := range []int{0, 8, 32} {
 		w := newWorld(t)
 		w.skipRepair = true
 		all := newCluster(w, 3)
-		n := w.addNode("n", joins(false), func(c *Config) { c.JoinTimeout = 4000 * ms })
-		connect(append(all, n)...)
-		w.runUntilChunks(n, chunks, func() {})
+		joiner := w.addNode("n", startsJoining, func(c *Config) { c.JoinTimeout = timeout })
+		connect(append(all, joiner)...)
+		w.runUntilChunks(joiner, loaded, func() {})
+
+		// All further chunks are lost.
 		began := w.now
 		for range 5000 {
 			w.intercept(func(p packet) bool { return p.frame().header.kind == kindChunk })
 			w.runFor(ms)
 		}
-		if n.Joining() || n.Missing() != Chunks-chunks || w.now-began < 4000*ms {
-			t.Errorf("got joining %v, %d chunks missing, want %d", n.Joining(), n.Missing(), Chunks-chunks)
+		if joiner.Joining() || joiner.Missing() != Chunks-loaded || w.now-began < timeout {
+			t.Errorf("got joining %v, %d chunks missing; want false, %d", joiner.Joining(), joiner.Missing(), Chunks-loaded)
 		}
-		if !slices.ContainsFunc(n.notes, func(m Note) bool { return strings.Contains(m.Text, "state transfer timed out") }) {
-			t.Errorf("got notes %v, want one that the state transfer timed out", n.notes)
+		if !slices.ContainsFunc(joiner.notes, func(m Note) bool { return strings.Contains(m.Text, "state transfer timed out") }) {
+			t.Errorf("got notes %v, want one that the state transfer timed out", joiner.notes)
 		}
-		before := n.sum()
-		if want := int64(chunks / 8 * 6); before < want || before > 8*6 {
-			t.Errorf("has %d, want %d to %d", before, want, 8*6)
+		before := joiner.sum()
+		if want := int64(loaded / 8 * perKey); before < want || before > 8*perKey {
+			t.Errorf("got %d events at the timeout, want %d to %d", before, want, 8*perKey)
 		}
-		for _, m := range append(all, n) {
+
+		for _, m := range append(all, joiner) {
 			m.consumeOnEightKeys(100)
 		}
 		w.runFor(2000 * ms)
-		if got := n.sum() - before; got != 4*8*100 {
-			t.Errorf("applied %d events after the timeout, want %d", got, 4*8*100)
+		if got := joiner.sum() - before; got != laterEvents {
+			t.Errorf("applied %d events after the timeout, want %d", got, laterEvents)
 		}
+
 		w.resumeRepair()
-		if got, want := n.sum(), int64(8*6+4*8*100); got != want {
+		if got, want := joiner.sum(), int64(8*perKey+laterEvents); got != want {
 			t.Errorf("has %d after repair, want %d", got, want)
 		}
 	}

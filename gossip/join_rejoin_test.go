@@ -7,24 +7,26 @@ import "testing"
 // counting the loss.
 func TestRejoiningNodeKeepsAppliedNumberZero(t *testing.T) {
 	w := newWorld(t)
-	shortJoin := func(first bool) func(*Config) {
-		return func(c *Config) { joins(first)(c); c.JoinTimeout = 100 * ms }
-	}
-	a, b := w.addNode("a", shortJoin(true)), w.addNode("b", shortJoin(false))
+	shortJoin := func(c *Config) { c.JoinTimeout = 100 * ms }
+	a, b := w.addNode("a", startsStandalone, shortJoin), w.addNode("b", startsJoining, shortJoin)
 	a.markAlive(b)
 	b.markAlive(a)
 	b.openStream(a) // and a has no stream to b: b finds no donor
+
+	// b's join times out. All its batches are lost, so a applies nothing.
 	b.consume(5)
 	for range 300 {
 		a.tick()
 		b.tick()
 		w.deliverAll(w.intercept(func(p packet) bool { return !sentBy(b, kindBatch)(p) }))
-		w.intercept(sentBy(b, kindBatch)) // lost
+		w.intercept(sentBy(b, kindBatch))
 		w.now += ms
 	}
 	if n, ok := a.Number(b.id); n != 0 || !ok || b.Joining() {
 		t.Fatalf("setup: got applied number %d, known %v, b joining %v; want 0, true, false", n, ok, b.Joining())
 	}
+
+	// b's new HELLO says that it is ready, which makes a join again.
 	b.Closed(a.id)
 	b.openStream(a)
 	w.runFor(1000 * ms)

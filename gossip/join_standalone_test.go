@@ -4,7 +4,7 @@ import "testing"
 
 // addStandalone starts a node that is ready without peers, and logs each amount on key 0.
 func addStandalone(w *world, name string, amounts ...int64) *node {
-	n := w.addNode(name, joins(true))
+	n := w.addNode(name, startsStandalone)
 	for _, v := range amounts {
 		n.consume(v)
 		w.advanceClock(10 * ms)
@@ -15,7 +15,7 @@ func addStandalone(w *world, name string, amounts ...int64) *node {
 // addEstablishedPair starts a cluster of two nodes that count 30 events on key 0. Their logs are already
 // empty, so only a snapshot can supply those events.
 func addEstablishedPair(w *world) (a, b *node) {
-	a, b = w.addNode("a", joins(true)), w.addNode("b", joins(false))
+	a, b = w.addNode("a", startsStandalone), w.addNode("b", startsJoining)
 	connect(a, b)
 	w.runFor(2000 * ms)
 	a.consume(10)
@@ -40,15 +40,17 @@ func (w *world) checkCount(want int64, nodes ...*node) {
 func TestStandaloneNodeJoins(t *testing.T) {
 	w := newWorld(t)
 	w.autoRedial = true
-	l := addStandalone(w, "l", 1, 2)
+	standalone := addStandalone(w, "l", 1, 2)
 	a, b := addEstablishedPair(w)
-	connect(l, a, b)
+
+	connect(standalone, a, b)
 	w.runFor(100 * ms)
-	if l.Joining() || l.missing > 0 {
-		t.Errorf("after 100 ms: joining %v, %d chunks missing; want false, 0", l.Joining(), l.missing)
+	if standalone.Joining() || standalone.missing > 0 {
+		t.Errorf("after 100 ms: joining %v, %d chunks missing; want false, 0", standalone.Joining(), standalone.missing)
 	}
+
 	w.runFor(3000 * ms)
-	w.checkCount(33, l, a, b)
+	w.checkCount(1+2+30, standalone, a, b)
 	for _, n := range []*node{a, b} {
 		if len(n.chunks) > 0 && n == a {
 			t.Errorf("%s received a state transfer, want none for the cluster's first node", n.name)
@@ -61,26 +63,30 @@ func TestStandaloneNodeJoins(t *testing.T) {
 func TestRejoiningNodeGetsSessionsAtOnce(t *testing.T) {
 	w := newWorld(t)
 	w.autoRedial = true
-	l := addStandalone(w, "l", 1, 2)
-	a, n := w.addNode("a", joins(true)), w.addNode("n", joins(false))
-	a.chunksPerResponse = 1
-	a.consume(10)
-	connect(a, n)
+	standalone := addStandalone(w, "l", 1, 2)
+	donor, joiner := w.addNode("a", startsStandalone), w.addNode("n", startsJoining)
+	donor.chunksPerResponse = 1
+	donor.consume(10)
+	connect(donor, joiner)
 	w.runFor(20 * ms)
-	n.markAlive(l)
-	l.markAlive(n)
-	n.openStream(l)
-	l.openStream(n)
+
+	// During its transfer, the joining node discovers the standalone one.
+	joiner.markAlive(standalone)
+	standalone.markAlive(joiner)
+	joiner.openStream(standalone)
+	standalone.openStream(joiner)
 	for range 500 {
-		if w.runFor(ms); !n.Joining() {
+		if w.runFor(ms); !joiner.Joining() {
 			break
 		}
 	}
-	w.crash(a)
-	n.markDead(a)
+
+	// The standalone node must copy from that node well within Config.Timeout (1.5 s).
+	w.crash(donor)
+	joiner.markDead(donor)
 	w.runFor(300 * ms)
-	w.checkCount(13, l, n)
-	if len(l.chunks) == 0 {
+	w.checkCount(1+2+10, standalone, joiner)
+	if len(standalone.chunks) == 0 {
 		t.Error("the standalone node received no snapshot, want a state transfer")
 	}
 }
@@ -90,24 +96,27 @@ func TestRejoiningNodeGetsSessionsAtOnce(t *testing.T) {
 func TestSeparateClustersDoNotJoinAgain(t *testing.T) {
 	w := newWorld(t)
 	w.autoRedial = true
-	l := addStandalone(w, "l", 1, 2)
-	m := w.addNode("m", joins(false))
-	connect(l, m)
+	founder := addStandalone(w, "l", 1, 2)
+	member := w.addNode("m", startsJoining)
+	connect(founder, member)
 	w.runFor(3000 * ms)
-	w.checkCount(3, l, m)
+	w.checkCount(1+2, founder, member)
 	a, b := addEstablishedPair(w)
-	chunks := len(m.chunks)
-	connect(l, m, a, b)
-	l.consume(100)
+	snapshotsBefore := len(member.chunks)
+
+	connect(founder, member, a, b)
+	founder.consume(100)
 	b.consume(200)
 	w.runFor(5000 * ms)
+
+	const usedApart, usedTogether = 1 + 2 + 30, 100 + 200
 	for _, n := range w.nodes() {
-		if got := n.count(); got < 300 || got > 333 || n.Joining() || !n.Quiet() {
+		if got := n.count(); got < usedTogether || got > usedApart+usedTogether || n.Joining() || !n.Quiet() {
 			t.Errorf("%s has %d, joining %v, quiet %v; want 300 to 333, false, true", n.name, got, n.Joining(), n.Quiet())
 		}
 	}
-	if len(l.chunks) > 0 || len(m.chunks) != chunks {
-		t.Errorf("got %d and %d new snapshots, want none", len(l.chunks), len(m.chunks)-chunks)
+	if len(founder.chunks) > 0 || len(member.chunks) != snapshotsBefore {
+		t.Errorf("got %d and %d new snapshots, want none", len(founder.chunks), len(member.chunks)-snapshotsBefore)
 	}
 }
 
@@ -124,7 +133,7 @@ func TestTwoStandaloneNodesConverge(t *testing.T) {
 		b.markAlive(a)
 		b.openStream(a)
 		w.runFor(4000 * ms)
-		w.checkCount(11, a, b)
+		w.checkCount(1+10, a, b)
 	}
 }
 
@@ -132,20 +141,22 @@ func TestTwoStandaloneNodesConverge(t *testing.T) {
 // act as donor while the joining node knows members that it does not. As a donor it would never join
 // them itself, and would miss their usage.
 func TestStandaloneNodeJoinsBeforeItDonates(t *testing.T) {
-	for late := range int64(40) {
+	for delay := range int64(40) {
 		w := newWorld(t)
 		w.autoRedial = true
-		l := addStandalone(w, "l", 1, 2)
+		standalone := addStandalone(w, "l", 1, 2)
 		a, b := addEstablishedPair(w)
-		n := w.addNode("n", joins(false))
-		connect(n, a, b)
-		n.markAlive(l)
-		l.markAlive(n)
-		n.openStream(l)
-		l.openStream(n)
-		w.runFor(late * 20 * ms)
-		connect(l, n, a, b)
+
+		joiner := w.addNode("n", startsJoining)
+		connect(joiner, a, b)
+		joiner.markAlive(standalone)
+		standalone.markAlive(joiner)
+		joiner.openStream(standalone)
+		standalone.openStream(joiner)
+		w.runFor(delay * 20 * ms)
+
+		connect(standalone, joiner, a, b)
 		w.runFor(6000 * ms)
-		w.checkCount(33, l, a, b, n)
+		w.checkCount(1+2+30, standalone, a, b, joiner)
 	}
 }

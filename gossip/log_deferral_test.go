@@ -5,11 +5,12 @@ import (
 	"testing"
 )
 
-// A peer applies one batch for every two flushes of the same keys. Its lag is that of the send
-// window, because the flushes behind the window coalesce.
+// A slow peer's lag stays near that of the send window, because flushes of the same keys coalesce behind the
+// window. Here, the peer applies one batch for every two flushes.
 func TestRepeatedKeysCoalesceForSlowPeer(t *testing.T) {
 	const window, perBatch = 4, 10 * ms
 	w, a, b := newPair(t, func(c *Config) { c.Window = window })
+
 	var queue []packet
 	for range 40 {
 		for range 2 {
@@ -22,12 +23,14 @@ func TestRepeatedKeysCoalesceForSlowPeer(t *testing.T) {
 		queue = queue[1:]
 		w.deliverAll(w.interceptAll())
 	}
+
 	if got, want := b.Links(w.now)[0].LagMax, int64((window+2)*perBatch); got > want {
 		t.Errorf("worst lag %d ms, want at most %d ms", got/ms, want/ms)
 	}
 }
 
-// A log that fits in MaxBytes once it is merged costs no peer its cursor.
+// A full log merges its deferred segments before it drops a peer's cursor. If it then fits in MaxBytes, the peer
+// loses nothing.
 func TestFullLogMergesBeforeShedding(t *testing.T) {
 	const keys, flushes = 12 * minDeferred, 5
 	w, a, b := newPair(t, func(c *Config) { c.MaxBytes = 64 * keys })
@@ -38,45 +41,54 @@ func TestFullLogMergesBeforeShedding(t *testing.T) {
 			a.append(rest[:minDeferred])
 		}
 	}
+
 	a.openStream(b)
 	if w.runFor(100 * ms); b.Lost() != 0 || !a.Quiet() {
 		t.Errorf("lost %d log records, want all delivered", b.Lost())
 	}
 }
 
-// Holds that are folded next to packed usage of the same key reach a returning peer once, either
-// as a delta or as a record.
+// When too many settled holds await an absent peer, Retire folds the oldest: it replaces them in the log with
+// deltas. The returning peer receives each cost once, as a delta or as a hold, even if a packed segment has usage
+// of the same key.
 func TestHoldsFoldBesidePackedSegments(t *testing.T) {
-	const holds, cost, perFlush = 2 * foldAfter, 7, 8
+	const holds, cost, holdsPerFlush = 2 * foldAfter, 7, 8
+	const keepSettled = 1
+	const wantFolded = holds - foldAfter*keepSettled - keepSettled
 	for _, keys := range []int{minPacked, minDeferred} {
-		w, a, b := newPair(t, func(c *Config) { c.KeepSettled = 1 })
+		w, a, b := newPair(t, func(c *Config) { c.KeepSettled = keepSettled })
 		a.closeStream(b)
 		w.advanceClock(5000 * ms)
+
+		// Settle holds on the first key, between flushes that alternate between the two halves of the keys.
 		entries := typicalEntries(2*keys, w.now)
-		want := map[windowKey]int64{keyOf(entries[0]): holds * cost}
+		undelivered := map[windowKey]int64{keyOf(entries[0]): holds * cost}
 		for i := range holds {
-			if i%perFlush == 0 {
-				half := entries[i/perFlush%2*keys:][:keys]
+			if i%holdsPerFlush == 0 {
+				half := entries[i/holdsPerFlush%2*keys:][:keys]
 				a.append(half)
 				for _, e := range half {
-					want[keyOf(e)] += e.N
+					undelivered[keyOf(e)] += e.N
 				}
 			}
-			h := a.newHold(uint64(i+1)<<SerialShift, 60_000*ms)
-			h.Limit, h.Hash = entries[0].Limit, entries[0].Hash
-			a.put(h)
-			h.Open, h.N = false, cost
-			a.put(h)
+			hold := a.newHold(uint64(i+1)<<SerialShift, 60_000*ms)
+			hold.Limit, hold.Hash = entries[0].Limit, entries[0].Hash
+			a.put(hold)
+			hold.Open, hold.N = false, cost
+			a.put(hold)
 		}
+
 		w.advanceClock(1000 * ms)
-		if folded := len(a.Retire(w.now)); folded != holds-foldAfter-1 {
-			t.Fatalf("%d keys: folded %d holds, want %d", keys, folded, holds-foldAfter-1)
+		if folded := len(a.Retire(w.now)); folded != wantFolded {
+			t.Fatalf("%d keys: folded %d holds, want %d", keys, folded, wantFolded)
 		}
+
+		// The peer returns. Subtract all that it receives.
 		deliver := func(from, to *node) { // without the harness's audit, which does not know about folding
 			from.Tick(w.now)
 			out := from.Output()
 			for _, c := range out.Charges {
-				want[keyOf(c.Entry)] -= c.N
+				undelivered[keyOf(c.Entry)] -= c.N
 			}
 			for _, f := range out.Frames {
 				if err := to.Receive(w.now, from.id, f.Bytes()); err != nil {
@@ -91,24 +103,26 @@ func TestHoldsFoldBesidePackedSegments(t *testing.T) {
 			deliver(b, a)
 		}
 		for _, r := range b.Records(RecordHold) {
-			want[bucketKey(r.Limit, r.Hash)] -= r.N
+			undelivered[bucketKey(r.Limit, r.Hash)] -= r.N
 		}
-		if missing := w.dropZeroAndExpired(want); len(missing) > 0 {
-			t.Errorf("%d keys: events sent minus events received: %v", keys, missing)
+		if missing := w.dropZeroAndExpired(undelivered); len(missing) > 0 {
+			t.Errorf("%d keys: events sent minus events received: %v, want no difference", keys, missing)
 		}
 	}
 }
 
-// Merging all retained segments in one step would block the node for about a second.
+// A peer that is discovered during the grace period receives the retained segments as they are. Merging all of
+// them in one step would block the node for about a second.
 func TestLatePeerDoesNotUnpackRetainedLog(t *testing.T) {
 	const keys = 4 * minDeferred
 	w, a, _ := newPair(t)
-	a.inGrace, a.logComplete = true, true
+	a.inGrace, a.logComplete = true, true // as on a new node, which retains its whole log
 	for entries := range slices.Chunk(typicalEntries(keys, w.now), minDeferred) {
 		a.append(entries)
 		w.runFor(2 * mergeDelay)
 	}
 	_, before := a.Size()
+
 	late := w.addNode("late")
 	connect(a, late)
 	w.runFor(100 * ms)

@@ -39,24 +39,27 @@ func drawFlush(t *rapid.T) []Entry {
 // The model keeps every log record. However three peers advance, each batch starts at its peer's cursor and has
 // the usage of its log records, and the log keeps only one segment per cursor.
 func TestLogMatchesModel(t *testing.T) {
+	const pack, frameSize = true, 500
 	rapid.Check(t, func(t *rapid.T) {
 		lg := newTestLog(addUp)
 		cursors := readerCursors{0, 0, 0}
 		var model [][]Entry
 		for now := range int64(40) {
+			// Either log a flush, or send one peer its next batch.
 			peer := rapid.IntRange(0, len(cursors)-1).Draw(t, "peer")
 			if cursors[peer] == lg.Head() || rapid.Bool().Draw(t, "flush") {
 				entries := drawFlush(t)
 				model = append(model, entries)
-				lg.AppendEntries(now, now, entries, nil, true)
+				lg.AppendEntries(now, now, entries, nil, pack)
 			} else {
 				s := lg.After(cursors[peer])
 				if s == nil || s.From != cursors[peer] {
 					t.Fatalf("no batch starts at cursor %d", cursors[peer])
 				}
-				checkBatchUsage(t, lg.Encode(s, func() int { return 500 }), slices.Concat(model[s.From:s.To]...))
+				checkBatchUsage(t, lg.Encode(s, func() int { return frameSize }), slices.Concat(model[s.From:s.To]...))
 				cursors[peer] = s.To
 			}
+
 			lg.Compact(cursors, retainNone)
 			if lg.Base() != slices.Min(cursors) || lg.Head() != uint64(len(model)) {
 				t.Fatalf("the log has (%d, %d], want (%d, %d]", lg.Base(), lg.Head(), slices.Min(cursors), len(model))
@@ -88,6 +91,6 @@ func checkBatchUsage(t *rapid.T, bodies [][]byte, want []Entry) {
 	}
 	maps.DeleteFunc(missing, func(_ windowKey, n int64) bool { return n == 0 })
 	if len(missing) > 0 {
-		t.Fatalf("events logged minus events in the batch: %v", missing)
+		t.Fatalf("events logged minus events in the batch: %v, want no difference", missing)
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 const minute = hour / 60
 
-// crashedPeer returns a ledger that keeps a dead peer's cursor for a month. Its deltas are stale
-// after a minute, except for those of limit 2.
-func crashedPeer() (g *Ledger, now *int64) {
+// ledgerWithCrashedPeer returns a ledger that keeps a dead peer's cursor for a month. Its deltas are stale
+// after a minute, except for those of limit 2, which stands for a long quota. The caller advances the clock *now.
+func ledgerWithCrashedPeer() (g *Ledger, now *int64) {
 	now = new(int64)
 	g = New(Config{
 		Incarnation: 1, Rand: func() uint64 { return 1 }, Compose: addUp, Repairs: true, MaxOverrides: 1000,
@@ -18,8 +18,9 @@ func crashedPeer() (g *Ledger, now *int64) {
 		Stale:   func(e Entry) bool { return e.Limit != 2 && e.Per == 0 && *now-e.Start > minute },
 		Expired: func(e Entry) bool { return e.Per != 0 && *now > e.Start+2*e.Per },
 	})
-	g.Up(0, 2, "crashed")
-	g.Down(0, 2)
+	const crashedAt, peer = 0, 2
+	g.Up(crashedAt, peer, "crashed")
+	g.Down(crashedAt, peer)
 	return g, now
 }
 
@@ -39,6 +40,7 @@ func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
 	hold := func(now int64, i uint64) Record {
 		return Record{Kind: RecordHold, Limit: 1, Hash: i, Maker: 1, ID: i << SerialShift, Open: true, N: 1, Start: now, Until: now + minute}
 	}
+
 	for name, update := range map[string]func(g *Ledger, now int64, i uint64){
 		"expired bans": func(g *Ledger, now int64, i uint64) {
 			g.PutBan(now, now, Record{Kind: RecordBan, Limit: 1, Hash: i, Open: true, Until: now + minute})
@@ -55,9 +57,10 @@ func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
 			g.Settle(now, r, Entry{})
 		},
 		"expired overrides": func(g *Ledger, now int64, i uint64) {
-			g.Up(now, 3, "alive") // without a live peer, overrides are not logged
+			const livePeer = 3
+			g.Up(now, livePeer, "alive") // without a live peer, overrides are not logged
 			g.PutOverride(now, now, Override{Limit: 1, Hash: mix(0, i), Rate: g.Rate("1/s"), Until: now + minute})
-			g.handleGoodbye(3)
+			g.handleGoodbye(livePeer)
 		},
 		"resets of buckets": func(g *Ledger, now int64, i uint64) { reset(g, now, Entry{Limit: 1, Hash: i, N: 1, Start: now}) },
 		"resets of windows": func(g *Ledger, now int64, i uint64) {
@@ -66,19 +69,22 @@ func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
 		"resets of one quota": func(g *Ledger, now int64, i uint64) { reset(g, now, Entry{Limit: 2, Hash: 1, N: 1, Start: now}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			g, now := crashedPeer()
+			g, now := ledgerWithCrashedPeer()
 			var peak [4]int // items by hour; not bytes, because each reset lists all peers
 			for i := uint64(1); *now < int64(len(peak))*hour; i, *now = i+1, *now+1000*ms {
 				if *now%hour == 0 {
-					g.Up(*now, 100+i, "")
-					g.link(100 + i).skipTo(g.Head())
-					g.Down(*now, 100+i)
+					peer := 100 + i
+					g.Up(*now, peer, "")
+					g.link(peer).skipTo(g.Head())
+					g.Down(*now, peer)
 				}
+
 				update(g, *now, i)
 				g.ExpireOverrides(*now)
 				g.Retire(*now)
 				g.Tick(*now)
 				g.Output()
+
 				items := 0
 				for _, s := range g.log.segments {
 					items += s.len() + s.references() + len(s.resets.all)
@@ -86,8 +92,10 @@ func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
 				peak[*now/hour] = max(peak[*now/hour], items)
 			}
 			if peak[3] > peak[1]+peak[1]/10 {
-				t.Errorf("the log's peak size by hour is %v items, want it flat", peak)
+				t.Errorf("the log's peak size by hour is %v items, want the last at most a tenth above the second", peak)
 			}
+
+			// An hour without updates leaves the log almost empty.
 			for end := *now + hour; *now < end; *now += minute {
 				g.ExpireOverrides(*now)
 				g.Tick(*now)
@@ -99,24 +107,27 @@ func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
 	}
 }
 
-// A peer that crashes in the middle of a batch leaves only its sequence numbers.
+// If an origin is declared dead in the middle of a batch, the receiver later frees the batch's parts and the
+// origin's definitions. It keeps the applied number, so nothing is lost if the origin returns.
 func TestSilentOriginKeepsNoBuffers(t *testing.T) {
 	w, a, b := newPair(t, withMemory(24*hour))
 	a.define(Definition{ID: 1, Name: "limit", Text: "1/s"})
 	w.runUntilIdle()
-	s := b.sources[a.id]
-	s.parts = reassembly{from: 1, to: 2, total: 2, bodies: [][]byte{make([]byte, 1024)}, bytes: 1024}
+	source := b.sources[a.id]
+	source.parts = reassembly{from: 1, to: 2, total: 2, bodies: [][]byte{make([]byte, 1024)}, bytes: 1024}
+
 	b.markDead(a)
 	w.advanceClock(hour)
 	b.tick()
-	if len(s.parts.bodies) > 0 || len(s.announced) > 0 {
-		t.Errorf("kept %d parts and %d definitions, want none", len(s.parts.bodies), len(s.announced))
+	if len(source.parts.bodies) > 0 || len(source.announced) > 0 {
+		t.Errorf("kept %d parts and %d definitions, want none", len(source.parts.bodies), len(source.announced))
 	}
+
 	b.markAlive(a)
 	a.openStream(b)
-	a.consume(1)
+	a.consume(1) // log record 2, after the definition
 	w.runUntilIdle()
-	if n, _ := b.Number(a.id); n != 2 || b.Lost() != 0 || len(s.announced) != 1 {
-		t.Errorf("after its return: number %d, lost %d, %d definitions; want 2, 0, 1", n, b.Lost(), len(s.announced))
+	if n, _ := b.Number(a.id); n != 2 || b.Lost() != 0 || len(source.announced) != 1 {
+		t.Errorf("after its return: number %d, lost %d, %d definitions; want 2, 0, 1", n, b.Lost(), len(source.announced))
 	}
 }

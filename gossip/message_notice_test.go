@@ -10,6 +10,8 @@ func (n *node) notify(m *node, text string) {
 	n.collect()
 }
 
+// A notice is a message to one peer, outside the log. The peer outputs only the newest one, once, and not before
+// it has applied the log records that precede it.
 func TestNoticeFollowsTheLogAndArrivesOnce(t *testing.T) {
 	for name, fault := range map[string]func(w *world, a, b *node){
 		"none": func(*world, *node, *node) {},
@@ -26,20 +28,24 @@ func TestNoticeFollowsTheLogAndArrivesOnce(t *testing.T) {
 			w, a, b := newPair(t, withNotices)
 			b.openStream(a)
 			w.runUntilIdle()
+
+			// Two notices arrive in reverse order, before a has sent its log record.
 			a.consume(3)
 			a.notify(b, "first")
 			first := w.interceptAll()
 			a.notify(b, "second")
 			w.deliverAll(append(w.interceptAll(), first...))
 			if len(b.notices) != 0 {
-				t.Fatal("the notice overtook the log")
+				t.Fatalf("got notices %v before the batch, want none", b.notices)
 			}
+
 			fault(w, a, b)
 			if a.Quiet() {
-				t.Error("quiet before the acknowledgement")
+				t.Error("Quiet = true before the acknowledgement, want false")
 			}
+
 			w.runFor(1000 * ms)
-			w.deliverAll(first)
+			w.deliverAll(first) // a late duplicate
 			if len(b.notices) != 1 || string(b.notices[0].Data) != "second" || !a.Quiet() {
 				t.Errorf("got notices %v and quiet %t, want only the second, acknowledged", b.notices, a.Quiet())
 			}
@@ -47,6 +53,7 @@ func TestNoticeFollowsTheLogAndArrivesOnce(t *testing.T) {
 	}
 }
 
+// A peer without Config.Notices is sent no notice, and Quiet does not wait for it to acknowledge one.
 func TestOlderPeerIsNeitherNotifiedNorAwaited(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.addNode("a", withNotices), w.addNode("b")

@@ -13,23 +13,23 @@ import (
 
 // faultProfile sets the faults and the configuration of a random run.
 type faultProfile struct {
-	name           string
-	lossPercent    int  // of the frames
-	mayLoseRecords bool // adds false deaths and long pauses, after which log records may be lost
-	config         func(*Config)
+	name              string
+	lossPercent       int  // of the frames
+	mayLoseLogRecords bool // adds false deaths and long pauses, after which log records may be lost
+	config            func(*Config)
 }
 
 var faultProfiles = []faultProfile{
-	{name: "no frame loss", lossPercent: 0, mayLoseRecords: false, config: func(*Config) {}},
-	{name: "frame loss", lossPercent: 20, mayLoseRecords: false, config: func(*Config) {}},
-	{name: "frame loss without repair", lossPercent: 20, mayLoseRecords: false, config: func(c *Config) { c.Repairs = false }},
-	{name: "small frames", lossPercent: 10, mayLoseRecords: false, config: func(c *Config) { c.MaxFrame, c.Window = 150, 4 }},
+	{name: "no frame loss", lossPercent: 0, mayLoseLogRecords: false, config: func(*Config) {}},
+	{name: "frame loss", lossPercent: 20, mayLoseLogRecords: false, config: func(*Config) {}},
+	{name: "frame loss without repair", lossPercent: 20, mayLoseLogRecords: false, config: func(c *Config) { c.Repairs = false }},
+	{name: "small frames", lossPercent: 10, mayLoseLogRecords: false, config: func(c *Config) { c.MaxFrame, c.Window = 150, 4 }},
 	{
-		name: "short partition memory", lossPercent: 10, mayLoseRecords: true,
+		name: "short partition memory", lossPercent: 10, mayLoseLogRecords: true,
 		config: func(c *Config) { c.PartitionMemory, c.Timeout = 2000*ms, 500*ms },
 	},
 	{
-		name: "small log and register", lossPercent: 10, mayLoseRecords: true,
+		name: "small log and register", lossPercent: 10, mayLoseLogRecords: true,
 		config: func(c *Config) { c.MaxBytes, c.MaxFrame, c.PartitionMemory, c.MaxRecords = 6000, 150, 5000*ms, 12 },
 	},
 }
@@ -42,7 +42,7 @@ func TestRandomRuns(t *testing.T) {
 	for _, profile := range faultProfiles {
 		t.Run(profile.name, func(t *testing.T) {
 			for seed := range testkit.Seeds(t, seeds) {
-				if lost := newRun(t, seed, profile).play(); lost > 0 && !profile.mayLoseRecords {
+				if lost := newRun(t, seed, profile).play(); lost > 0 && !profile.mayLoseLogRecords {
 					t.Errorf("got %d log records lost, want none", lost)
 				}
 			}
@@ -52,16 +52,16 @@ func TestRandomRuns(t *testing.T) {
 
 // The profiles that may lose log records do reach that case. As few as one run in a hundred does, so the
 // search starts at a seed that is known to.
-func TestHostileRunsLoseRecords(t *testing.T) {
-	const first, tries = 55, 120
+func TestLossyProfilesDoLoseLogRecords(t *testing.T) {
+	const firstSeed, tries = 55, 120
 	for _, profile := range faultProfiles {
-		if !profile.mayLoseRecords {
+		if !profile.mayLoseLogRecords {
 			continue
 		}
 		t.Run(profile.name, func(t *testing.T) {
 			for i := range uint64(tries) {
-				t.Log("seed", first+i)
-				if newRun(t, first+i, profile).play() > 0 {
+				t.Log("seed", firstSeed+i)
+				if newRun(t, firstSeed+i, profile).play() > 0 {
 					return
 				}
 			}
@@ -77,7 +77,7 @@ func (r *randomRun) play() (lost uint64) {
 	}
 	r.healNetwork()
 	r.checkDelivery()
-	r.checkRecordsConverge() // holds and bans
+	r.checkHoldsAndBansConverge()
 	for _, n := range r.nodes() {
 		lost += n.Lost() - n.lostAtStart
 	}
@@ -163,7 +163,7 @@ func (r *randomRun) step() {
 		a.openStream(b)
 	case chance < 97:
 		r.failRandomNode()
-	case r.mayLoseRecords:
+	case r.mayLoseLogRecords:
 		r.now += r.rand.Int64N(8000 * ms)
 	}
 	if r.rand.IntN(3) > 0 {
@@ -180,6 +180,7 @@ func (r *randomRun) deliverRandomFrame() {
 	if len(r.wire) == 0 {
 		return
 	}
+
 	i := 0
 	if r.rand.IntN(4) == 0 {
 		i = r.rand.IntN(len(r.wire))
@@ -188,6 +189,7 @@ func (r *randomRun) deliverRandomFrame() {
 	if r.rand.IntN(10) > 0 {
 		r.wire = append(r.wire[:i:i], r.wire[i+1:]...) // else it stays, and comes again
 	}
+
 	if len(r.pastFrames) < 40 {
 		r.pastFrames = append(r.pastFrames, p)
 	} else {
@@ -200,24 +202,25 @@ func (r *randomRun) deliverRandomFrame() {
 
 // failRandomNode wrongly declares a node dead, or crashes it and restarts it under the same name.
 func (r *randomRun) failRandomNode() {
-	a, b := r.randomPair()
-	if r.mayLoseRecords && r.rand.IntN(2) == 0 {
-		a.closeStream(b)
-		a.markDead(b)
+	observer, failed := r.randomPair()
+	if r.mayLoseLogRecords && r.rand.IntN(2) == 0 {
+		observer.closeStream(failed)
+		observer.markDead(failed)
 		return
 	}
-	r.crash(b)
-	restarted := r.addSkewedNode(b.name)
+
+	r.crash(failed)
+	restarted := r.addSkewedNode(failed.name)
 	for _, n := range r.nodes() {
 		if n != restarted {
-			n.closeStream(b)
+			n.closeStream(failed)
 			restarted.markAlive(n)
 			if r.rand.IntN(2) == 0 {
-				n.markDead(b)
+				n.markDead(failed)
 				n.markAlive(restarted)
 			} else {
 				n.markAlive(restarted)
-				n.markDead(b)
+				n.markDead(failed)
 			}
 			n.openStream(restarted)
 			restarted.openStream(n)

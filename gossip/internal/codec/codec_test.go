@@ -89,7 +89,7 @@ func TestTruncatedInputIsMalformed(t *testing.T) {
 			decodeLike(reader, all)
 			skipper.Skip(len(all))
 			if !errors.Is(reader.Err(), ErrMalformed) || !errors.Is(skipper.Err(), ErrMalformed) {
-				t.Fatalf("%d of %d bytes: got %v when reading and %v when skipping", size, len(data), reader.Err(), skipper.Err())
+				t.Fatalf("%d of %d bytes: got %v when reading and %v when skipping, want ErrMalformed", size, len(data), reader.Err(), skipper.Err())
 			}
 		}
 	})
@@ -109,52 +109,62 @@ func TestFirstErrorStaysUntilReset(t *testing.T) {
 	}
 }
 
+// Each read accepts an input that is just within its bound, and reports one beyond it as malformed.
 func TestBounds(t *testing.T) {
+	const (
+		oneByte, twoBytes = 1, 200 // numbers whose encodings have that size
+		minElementBytes   = 2
+		hashBytes         = 8
+		requiredFields    = 2
+		msgpackFixExt1    = 0xd4
+	)
 	for name, c := range map[string]struct {
 		read           func(*Decoder)
 		valid, invalid []byte
 	}{
 		"large count":    {func(d *Decoder) { d.Small() }, encode(uint64(1 << 20)), encode(uint64(1<<20 + 1))},
-		"short elements": {func(d *Decoder) { d.Array(2) }, encode([]uint64{200, 200}), encode([]uint64{200, 1})},
-		"missing hash":   {func(d *Decoder) { d.Hashes(2) }, encode(make([]byte, 16)), encode(make([]byte, 8))},
-		"partial hash":   {func(d *Decoder) { d.Hashes(2) }, encode(make([]byte, 16)), encode(make([]byte, 17))},
+		"short elements": {func(d *Decoder) { d.Array(minElementBytes) }, encode([]uint64{twoBytes, twoBytes}), encode([]uint64{twoBytes, oneByte})},
+		"missing hash":   {func(d *Decoder) { d.Hashes(2) }, encode(make([]byte, 2*hashBytes)), encode(make([]byte, hashBytes))},
+		"partial hash":   {func(d *Decoder) { d.Hashes(2) }, encode(make([]byte, 2*hashBytes)), encode(make([]byte, 2*hashBytes+1))},
 		"nil bytes":      {func(d *Decoder) { d.Bin() }, encode([]byte{}), encode([]byte(nil))},
-		"missing field":  {func(d *Decoder) { d.Skip(d.Array(1) - 2) }, encode([]uint64{1, 2}), encode([]uint64{1})},
-		"extension":      {func(d *Decoder) { d.Skip(1) }, encode(nil), []byte{0xd4, 1, 0}},
+		"missing field":  {func(d *Decoder) { d.Skip(d.Array(1) - requiredFields) }, encode([]uint64{1, 2}), encode([]uint64{1})},
+		"extension":      {func(d *Decoder) { d.Skip(1) }, encode(nil), []byte{msgpackFixExt1, 1, 0}},
 	} {
 		valid, invalid := NewDecoder(c.valid), NewDecoder(c.invalid)
 		c.read(valid)
 		c.read(invalid)
 		if valid.Err() != nil || !errors.Is(invalid.Err(), ErrMalformed) {
-			t.Errorf("%s: got %v for the valid input and %v for the invalid one", name, valid.Err(), invalid.Err())
+			t.Errorf("%s: got %v for the valid input and %v for the invalid one, want nil and ErrMalformed", name, valid.Err(), invalid.Err())
 		}
 	}
 }
 
-// A field that a later version added may nest to a depth, and not beyond.
+// Skip accepts an unknown field whose arrays or maps nest up to 8 deep, and no deeper.
 func TestNestingIsBounded(t *testing.T) {
+	const arrayOfOne, mapOfOne, mapKey = 0x91, 0x81, 0x01 // in msgpack
 	for depth := range 20 {
-		for name, level := range map[string][]byte{"arrays": {0x91}, "maps": {0x81, 0x01}} {
+		for name, level := range map[string][]byte{"arrays": {arrayOfOne}, "maps": {mapOfOne, mapKey}} {
 			d := NewDecoder(slices.Concat(bytes.Repeat(level, depth), encode(nil)))
 			d.Skip(1)
 			if (d.Err() == nil) != (depth <= 8) {
-				t.Errorf("%d %s: got error %v", depth, name, d.Err())
+				t.Errorf("%d %s: got error %v, want one only beyond a depth of 8", depth, name, d.Err())
 			}
 		}
 	}
 }
 
 func TestOptionalFieldOfAnotherTypeStaysUnread(t *testing.T) {
+	const fieldsLeft = 1
 	fields := map[string]any{"flag": true, "nil": nil, "bytes": []byte("x"), "count": uint64(300), "text": "x", "negative": int64(-1)}
 	for wanted, read := range map[string]func(*Decoder) (found bool){
 		"flag": (*Decoder).AddedFlag,
 		"nil":  (*Decoder).Nil,
 		"bytes": func(d *Decoder) bool {
-			b, left := d.AddedBin(1)
+			b, left := d.AddedBin(fieldsLeft)
 			return string(b) == "x" && left == 0
 		},
 		"count": func(d *Decoder) bool {
-			n, left := d.AddedCount(1)
+			n, left := d.AddedCount(fieldsLeft)
 			return n == 300 && left == 0
 		},
 	} {
@@ -166,18 +176,20 @@ func TestOptionalFieldOfAnotherTypeStaysUnread(t *testing.T) {
 			found := read(d)
 			consumed := d.Len() < len(data)
 			if found != (next == wanted) || consumed != found || d.Err() != nil {
-				t.Errorf("reading %s before %s: found %t, consumed %t, error %v", wanted, next, found, consumed, d.Err())
+				t.Errorf("reading %s when %s is next: found %t, consumed %t, error %v; want both %t and no error",
+					wanted, next, found, consumed, d.Err(), next == wanted)
 			}
 		}
 	}
 }
 
 func TestExtendAddsFields(t *testing.T) {
+	const maxFields, addedFields = 15, 1
 	e := NewEncoder()
-	for n := range 16 {
+	for n := range maxFields + 1 {
 		fields := make([]uint64, n)
 		e.Reset(0)
-		e.Extend(encode(fields), 1)
+		e.Extend(encode(fields), addedFields)
 		e.Uint(7)
 		if got, want := e.Bytes(), encode(append(fields, 7)); !bytes.Equal(got, want) {
 			t.Errorf("%d fields: got %x, want %x", n, got, want)

@@ -13,8 +13,11 @@ const (
 	start        = 100 * second
 )
 
-// observed returns a clock that has seen one frame at start, with an offset of 0.
-func observed() *Clock {
+// Observe takes a frame's receive time on this node's clock, and then its send time on the origin's. The offset is
+// the smallest recent difference. A pause is a stop of a monotonic clock, as when a machine is suspended.
+
+// clockAfterOneFrame returns a clock that has seen one frame at start, with an offset of 0.
+func clockAfterOneFrame() *Clock {
 	c := new(Clock)
 	c.SetWall(start, WallOffset{Known: true})
 	c.Observe(start, start)
@@ -36,12 +39,14 @@ func TestOffsetMatchesModel(t *testing.T) {
 			}
 			return smallest
 		}
+
 		var c Clock
 		for range 40 {
 			now += rapid.Int64Range(1, 20).Draw(t, "seconds") * second
 			delays[now] = rapid.Int64Range(0, 1000).Draw(t, "delay") * ms
 			sent := now - delays[now] - trueOffset
 			c.Observe(now, sent)
+
 			late := c.Offset() - trueOffset
 			if low, high := smallestWithin(60*second), smallestWithin(30*second); late < low || late > high {
 				t.Fatalf("the offset is late by %d, want %d to %d", late, low, high)
@@ -61,15 +66,17 @@ func TestOnlyAFrameMakesTheClockKnown(t *testing.T) {
 	c.ObserveSilence(start, start)
 	c.SetWall(start, WallOffset{Known: true})
 	c.SetWall(start, WallOffset{Raw: second, Known: true})
-	if c.Known() || !observed().Known() {
-		t.Errorf("known without a frame: %t; with one: %t", c.Known(), observed().Known())
+	if c.Known() || !clockAfterOneFrame().Known() {
+		t.Errorf("known without a frame: %t; with one: %t; want false and true", c.Known(), clockAfterOneFrame().Known())
 	}
 }
 
+// A frame that arrives after a long silence does not set the offset to its own delay. The offset grows only by the
+// possible drift, which is 1/4096 of the silence.
 func TestFrameHeldBackByPartitionKeepsItsAge(t *testing.T) {
 	const drift = 20 * ms
 	const silence = 4096 * drift
-	c := observed()
+	c := clockAfterOneFrame()
 	c.ObserveSilence(start+silence, silence)
 	c.Observe(start+silence, start)
 	if got := c.Offset(); got != drift {
@@ -77,14 +84,17 @@ func TestFrameHeldBackByPartitionKeepsItsAge(t *testing.T) {
 	}
 }
 
+// If the origin's wall clock jumps ahead by more than minPause, the offset grows by the jump. A frame that arrives
+// on time undoes that.
 func TestWallJumpCountsAsSuspendUntilDisproved(t *testing.T) {
 	for jump, want := range map[int64]int64{-second: 0, minPause: 0, minPause + 1: minPause + 1} {
-		c := observed()
+		c := clockAfterOneFrame()
 		c.SetWall(start, WallOffset{}) // must not erase the known one
 		c.SetWall(start, WallOffset{Raw: jump, Known: true})
 		if got := c.Offset(); got != want {
 			t.Errorf("jump of %d: got offset %d, want %d", jump, got, want)
 		}
+
 		c.Observe(start+second, start+second)
 		if got := c.Offset(); got != 0 {
 			t.Errorf("jump of %d, then a frame on time: got offset %d, want 0", jump, got)
@@ -92,10 +102,12 @@ func TestWallJumpCountsAsSuspendUntilDisproved(t *testing.T) {
 	}
 }
 
+// If the offset dates a frame more than minPause before it can have been sent, the origin has paused, and that
+// frame sets a new offset.
 func TestImpossiblyOldFrameRevealsOriginsPause(t *testing.T) {
 	const now = start + second
 	for pause, want := range map[int64]int64{minPause: 0, minPause + 1: minPause + 1} {
-		c := observed()
+		c := clockAfterOneFrame()
 		c.ExpectFrameAfter(now)
 		c.ExpectFrameAfter(start) // the later time counts
 		c.Observe(now, now-pause)
@@ -106,9 +118,11 @@ func TestImpossiblyOldFrameRevealsOriginsPause(t *testing.T) {
 	}
 }
 
+// If a frame seems more than minPause faster than any before, this node may have paused. TakeOwnPause reports that
+// once.
 func TestOwnPauseIsReportedOnce(t *testing.T) {
 	for pause, want := range map[int64]bool{minPause: false, minPause + 1: true} {
-		c := observed()
+		c := clockAfterOneFrame()
 		c.Observe(start, start+pause)
 		if first, again := c.TakeOwnPause(), c.TakeOwnPause(); first != want || again {
 			t.Errorf("pause of %d: got %t, then %t; want %t, then false", pause, first, again, want)
