@@ -4,7 +4,8 @@ import "testing"
 
 // A Record is the replicated state of one hold or ban, not a log record.
 
-// NewerThan is a strict order. In particular, a duplicate of a cleared hold changes nothing.
+// NewerThan is a strict order: by version, then by writer, and then a hold that a reset has refunded
+// (ClearedLabel) wins. In particular, a duplicate of such a hold is not newer.
 func TestRecordNewerThanIsStrict(t *testing.T) {
 	var ascending []Record
 	for version := range uint64(2) {
@@ -14,6 +15,7 @@ func TestRecordNewerThanIsStrict(t *testing.T) {
 			}
 		}
 	}
+
 	for i, a := range ascending {
 		for j, b := range ascending {
 			if got := a.NewerThan(&b); got != (i > j) {

@@ -19,13 +19,14 @@ func TestDefinitionsFollowEachStart(t *testing.T) {
 		a.define(d)
 		d.Text = "20/s"
 		a.define(d)
-		a.define(d)
+		a.define(d) // no change, so it is not logged
 		want = append(want, d)
 	}
-	slices.Reverse(want)
+	slices.Reverse(want) // START lists them by ID
 	if a.Head() != 20 {
 		t.Errorf("got %d log records, want one for each change: 20", a.Head())
 	}
+
 	w.connectAll()
 	for range 2 {
 		b.defs = nil
@@ -38,9 +39,10 @@ func TestDefinitionsFollowEachStart(t *testing.T) {
 		} else {
 			w.deliverAll(parts[1:]) // the first is lost
 			if b.Heard() {
-				t.Fatal("half a START opened the session")
+				t.Fatal("an incomplete START established the session, want it to wait for the first part")
 			}
 		}
+
 		w.runFor(500 * ms)
 		last := b.defs[max(0, len(b.defs)-len(want)):]
 		if !a.Quiet() || !slices.Equal(last, want) {
@@ -59,10 +61,12 @@ func TestLateStartKeepsNewerDefinitions(t *testing.T) {
 	w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
 	start := w.intercept(sentBy(a, kindStart))
 	w.deliverAll(start)
+
 	a.define(Definition{ID: 1, Name: "api", Text: "20/s"})
 	w.runUntilIdle()
 	w.deliverAll(start)
+
 	if got := b.defs[len(b.defs)-1].Text; got != "20/s" {
-		t.Errorf("got %q, want the newest definition", got)
+		t.Errorf("got %q, want the newest definition, 20/s", got)
 	}
 }

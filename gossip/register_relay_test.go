@@ -32,14 +32,15 @@ func TestRecordsOfTheDead(t *testing.T) {
 	if len(c.recordUpdates) != 0 || b.Head() != 0 {
 		t.Errorf("before the death is known: got %d record updates, %d log records; want none", len(c.recordUpdates), b.Head())
 	}
-	for range 2 {
+
+	for range 2 { // the second report must relay nothing
 		b.markDead(a)
 		c.markDead(a)
 		w.advanceClock(10 * ms)
 		w.runUntilIdle()
 	}
 	if len(c.recordUpdates) != 2 || len(b.recordUpdates) != 2 || b.Head() != 1 || c.Head() != 0 {
-		t.Errorf("got %d and %d record updates, %d and %d log records; want 2 and 2, 1 and 0", len(b.recordUpdates), len(c.recordUpdates), b.Head(), c.Head())
+		t.Errorf("b and c received %d and %d holds and bans, want 2 each; they logged %d and %d log records, want 1 and 0", len(b.recordUpdates), len(c.recordUpdates), b.Head(), c.Head())
 	}
 }
 
@@ -51,27 +52,31 @@ func TestLateRecordsOfADeadPeerAreRelayed(t *testing.T) {
 		a.put(a.newBan(i, banned, 90_000*ms))
 	}
 	a.tick()
-	last := w.intercept(func(p packet) bool { return sentBy(a, kindBatch)(p) && p.to == b })
+	lateBatches := w.intercept(func(p packet) bool { return sentBy(a, kindBatch)(p) && p.to == b })
+
 	w.crash(a)
 	b.markDead(a)
 	c.markDead(a)
-	w.deliverAll(last)
+	w.deliverAll(lateBatches)
 	w.advanceClock(10 * ms)
 	w.runUntilIdle()
-	if len(c.recordUpdates) != len(b.recordUpdates) || len(b.recordUpdates) != 5 || int(b.Head()) != len(last) {
-		t.Errorf("got %d and %d record updates in %d log records, want 5 and 5 in %d", len(b.recordUpdates), len(c.recordUpdates), b.Head(), len(last))
+
+	if len(c.recordUpdates) != len(b.recordUpdates) || len(b.recordUpdates) != 5 || int(b.Head()) != len(lateBatches) {
+		t.Errorf("got %d and %d record updates in %d log records, want 5 and 5 in %d", len(b.recordUpdates), len(c.recordUpdates), b.Head(), len(lateBatches))
 	}
 }
 
 // A node does not relay a dead peer's record if it is too old for peers to accept, or if the node has
 // replaced it with its own version.
 func TestOldRecordsOfADeadPeerAreNotRelayed(t *testing.T) {
+	const outlivedKey, replacedKey, nanosecond = 1, 2, 1
 	w, a, b, _ := newTrio(t)
-	a.put(a.newBan(1, banned, 1))
-	a.put(a.newBan(2, banned, 90_000_000*ms))
+	a.put(a.newBan(outlivedKey, banned, nanosecond))
+	a.put(a.newBan(replacedKey, banned, 25*hour))
 	w.runUntilIdle()
-	b.put(b.newBan(2, unbanned, 90_000_000*ms))
+	b.put(b.newBan(replacedKey, unbanned, 25*hour))
 	w.advanceClock(b.cfg.PartitionMemory + 10*ms)
+
 	head := b.Head()
 	if b.markDead(a); b.Head() != head {
 		t.Errorf("got %d log records, want none", b.Head()-head)

@@ -17,6 +17,7 @@ func TestRecordsAreForgotten(t *testing.T) {
 	a := w.addNode("a")
 	r := a.newBan(1, banned, 5000*ms)
 	a.put(r)
+
 	w.advanceClock(5000*ms + 2*a.cfg.PartitionMemory)
 	if a.tick(); len(a.Records(RecordBan)) != 1 {
 		t.Error("the ban is forgotten at 2 × PartitionMemory, want it remembered")
@@ -25,9 +26,10 @@ func TestRecordsAreForgotten(t *testing.T) {
 	if a.tick(); len(a.Records(RecordBan)) != 0 {
 		t.Error("the ban is remembered after 2 × PartitionMemory, want it forgotten")
 	}
+
 	for late, want := range map[int64]bool{0: true, 1: false} {
 		b := w.addNode("b")
-		b.mergeRecord(r.Until+b.cfg.PartitionMemory+late, 1, &Record{Kind: RecordBan, Version: 1, Until: r.Until})
+		b.mergeRecord(r.Until+b.cfg.PartitionMemory+late, a.id, &Record{Kind: RecordBan, Version: 1, Until: r.Until})
 		if got := len(b.Output().Records) == 1; got != want {
 			t.Errorf("received PartitionMemory + %d ns after its life: got accepted %v, want %v", late, got, want)
 		}
@@ -46,14 +48,19 @@ func TestForgottenRecordsDoNotReturn(t *testing.T) {
 		w.advanceClock(10 * ms) // so b has it 10 ms longer
 		w.deliverAll(w.interceptAll())
 	}
-	w.now = 1000 * ms
+
+	w.now = 1000 * ms // back to when the hold was made
 	w.advanceClock(1000*ms + 2*a.cfg.PartitionMemory + 5*ms)
 	a.tick()
 	b.tick()
 	if len(a.Records(RecordHold)) != 0 || len(b.Records(RecordHold)) != 1 {
-		t.Fatalf("got %d and %d records, want a to have forgotten", len(a.Records(RecordHold)), len(b.Records(RecordHold)))
+		t.Fatalf("got %d and %d records, want 0 on a and 1 on b", len(a.Records(RecordHold)), len(b.Records(RecordHold)))
 	}
-	b.link(a.id).state, b.startCache = linkClosed, splitStart(nil, b.register.sorted(func(*Record) bool { return true }), 1000) // makes b send the hold despite its age
+
+	// Make b send the hold in a new START, despite its age.
+	const maxPartBytes = 1000
+	all := b.register.sorted(func(*Record) bool { return true })
+	b.link(a.id).state, b.startCache = linkClosed, splitStart(nil, all, maxPartBytes)
 	b.openStream(a)
 	w.runUntilIdle()
 	if len(a.recordUpdates) != 0 || !b.Quiet() {
@@ -65,15 +72,16 @@ func TestForgottenRecordsDoNotReturn(t *testing.T) {
 // only the longer one is corrected.
 func TestShortenedBanIsRemembered(t *testing.T) {
 	w, a, b := newPair(t)
-	hour := int64(3600_000 * ms)
 	a.put(a.newBan(1, banned, hour))
 	w.runUntilIdle()
+
 	a.closeStream(b)
 	a.put(a.newBan(1, banned, 1*ms))
 	w.advanceClock(3 * a.cfg.PartitionMemory)
 	a.tick()
 	a.openStream(b)
 	w.runUntilIdle()
+
 	got, ok := b.Record(RecordKey{Kind: RecordBan, Limit: 1, Hash: 1})
 	if !ok || got.Version != 2 || got.Until > w.now {
 		t.Errorf("got %+v, want the shorter ban", got)
@@ -83,18 +91,21 @@ func TestShortenedBanIsRemembered(t *testing.T) {
 // A node receives an older version of a ban that lasts longer than its own. If its own version ended too long
 // ago for START to carry it, the node logs that version again to correct the peer.
 func TestOlderVersionThatOutlives(t *testing.T) {
+	const key, otherKey, nanosecond = 1, 2, 1
 	w, a, b := newPair(t)
-	a.put(a.newBan(2, banned, 1)) // so that a's next version is above b's
-	a.put(a.newBan(1, banned, 1))
+	a.put(a.newBan(otherKey, banned, nanosecond)) // so that a's next version is above b's
+	a.put(a.newBan(key, banned, nanosecond))
 	a.closeStream(b)
-	b.put(b.newBan(1, banned, 3600_000*ms))
+	b.put(b.newBan(key, banned, hour))
 	w.advanceClock(a.cfg.PartitionMemory + 10*ms)
+
 	a.openStream(b)
 	b.openStream(a)
 	w.runUntilIdle()
 	w.advanceClock(10 * ms)
 	w.runUntilIdle()
-	got, _ := b.Record(RecordKey{Kind: RecordBan, Limit: 1, Hash: 1})
+
+	got, _ := b.Record(RecordKey{Kind: RecordBan, Limit: 1, Hash: key})
 	if got.Writer != a.id || !a.Quiet() {
 		t.Errorf("got %+v, quiet %v; want a's version", got, a.Quiet())
 	}
@@ -103,20 +114,23 @@ func TestOlderVersionThatOutlives(t *testing.T) {
 // A ban inherits the longer life of an older version, and is not logged again if START carries it. A copy of
 // the same version from a peer does not extend its life.
 func TestNewerVersionInheritsTheLongerLife(t *testing.T) {
+	const key, otherKey, nanosecond = 1, 2, 1
 	w, a, b := newPair(t)
-	a.put(a.newBan(2, banned, 1))
-	a.put(a.newBan(1, banned, 1))
+	a.put(a.newBan(otherKey, banned, nanosecond)) // so that a's next version is above b's
+	a.put(a.newBan(key, banned, nanosecond))
 	a.closeStream(b)
-	b.put(b.newBan(1, banned, 3600_000*ms))
+	b.put(b.newBan(key, banned, hour))
 	w.advanceClock(10 * ms)
+
 	head := a.Head()
 	a.openStream(b)
 	b.openStream(a)
 	w.runUntilIdle()
-	known, _ := a.Record(RecordKey{Kind: RecordBan, Limit: 1, Hash: 1})
+	known, _ := a.Record(RecordKey{Kind: RecordBan, Limit: 1, Hash: key})
 	if got, _ := b.Record(known.Key()); got.Writer != a.id || a.Head() != head || known.life < w.now+3000_000*ms {
 		t.Errorf("got %+v, %d log records more; want a's version, as long as b's, and none", got, a.Head()-head)
 	}
+
 	same := known
 	same.life += 1000 * ms
 	a.mergeRecord(w.now, b.id, &same)
@@ -132,6 +146,7 @@ func TestLateSettlementIsReplicated(t *testing.T) {
 	h := a.newHold(1, 1000*ms)
 	a.put(h)
 	w.runUntilIdle()
+
 	w.advanceClock(1000*ms + 3*a.cfg.PartitionMemory/2)
 	h.Open, h.N = false, 37
 	a.put(h)
@@ -139,6 +154,7 @@ func TestLateSettlementIsReplicated(t *testing.T) {
 	if got, _ := b.Record(h.Key()); got.N != 37 {
 		t.Errorf("got %+v, want 37 settled", got)
 	}
+
 	w.advanceClock(2 * a.cfg.PartitionMemory)
 	if a.tick(); len(a.Records(RecordHold)) != 1 {
 		t.Error("the hold is forgotten, want it remembered for 2 × PartitionMemory after its settlement")
@@ -148,44 +164,49 @@ func TestLateSettlementIsReplicated(t *testing.T) {
 // A new version exceeds the highest that the node has seen on any record, because a peer may remember one
 // that the node has forgotten. Versions from maxVersion up affect only their own record.
 func TestVersionsKeepIncreasing(t *testing.T) {
+	const key = 1
 	w := newWorld(t)
 	a := w.addNode("a")
-	version := func() uint64 {
-		r := a.newBan(1, banned, 1000*ms)
+	writeBan := func() (version uint64) { // 0 if it is refused
+		r := a.newBan(key, banned, 1000*ms)
 		if !a.put(r) {
 			return 0
 		}
 		got, _ := a.Record(r.Key())
 		return got.Version
 	}
-	version()
-	if got := version(); got != 2 {
+
+	writeBan()
+	if got := writeBan(); got != 2 {
 		t.Errorf("got version %d, want 2", got)
 	}
+
 	w.advanceClock(1001*ms + 2*a.cfg.PartitionMemory)
 	a.tick()
-	if _, known := a.Record(RecordKey{Kind: RecordBan, Limit: 1, Hash: 1}); known {
+	if _, known := a.Record(RecordKey{Kind: RecordBan, Limit: 1, Hash: key}); known {
 		t.Fatal("setup: the ban is still known, want it forgotten")
 	}
-	if got := version(); got != 3 {
+	if got := writeBan(); got != 3 {
 		t.Errorf("after the first was forgotten: got version %d, want 3", got)
 	}
-	restore := func(hash, v uint64) {
+
+	restore := func(hash, version uint64) {
 		r := a.newBan(hash, banned, 1000*ms)
-		r.Version = v
+		r.Version = version
 		a.Restore(w.now, r)
 	}
-	restore(2, 40)
-	restore(3, maxVersion)
-	restore(4, math.MaxUint64)
-	if got := version(); got != 41 {
-		t.Errorf("after others: got version %d, want 41", got)
+	restore(key+1, 40)
+	restore(key+2, maxVersion)
+	restore(key+3, math.MaxUint64)
+	if got := writeBan(); got != 41 {
+		t.Errorf("after version 40 of another key: got version %d, want 41", got)
 	}
-	restore(1, math.MaxUint64-1)
-	if got := version(); got != math.MaxUint64 {
+
+	restore(key, math.MaxUint64-1)
+	if got := writeBan(); got != math.MaxUint64 {
 		t.Errorf("got version %d, want the highest", got)
 	}
-	if got := version(); got != 0 {
+	if got := writeBan(); got != 0 {
 		t.Errorf("got version %d, want none above the highest", got)
 	}
 }
@@ -203,16 +224,19 @@ func TestRecordBound(t *testing.T) {
 	if head != 3 || !a.put(a.newBan(0, unbanned, 1000*ms)) {
 		t.Errorf("got %d log records, want 3 and a change to a known ban accepted", head)
 	}
+
+	// b has two bans of its own, so only one of a's three fits.
 	b.put(b.newBan(7, banned, 1000*ms))
-	b.put(b.newBan(8, banned, 90_000_000*ms))
+	b.put(b.newBan(8, banned, 25*hour))
 	w.advanceClock(10 * ms)
 	w.runUntilIdle()
 	if len(b.Records(RecordBan)) != 3 || b.RecordsDropped() != 2 || len(b.notes) != 1 {
-		t.Errorf("got %d records, %d dropped, notes %v; want 3, 2 and one", len(b.Records(RecordBan)), b.RecordsDropped(), b.notes)
+		t.Errorf("got %d records, %d dropped, warnings %v; want 3, 2 and one", len(b.Records(RecordBan)), b.RecordsDropped(), b.notes)
 	}
 	if n, _ := b.Number(a.id); n != a.Head() || b.Lost() != 0 {
 		t.Errorf("got applied number %d of %d, lost %d; want the whole log and no loss", n, a.Head(), b.Lost())
 	}
+
 	w.advanceClock(1010*ms + 2*a.cfg.PartitionMemory)
 	if !b.put(b.newBan(9, banned, 1000*ms)) || len(b.Records(RecordBan)) != 2 {
 		t.Errorf("got %d records, want 2, including the new ban, after the others were forgotten", len(b.Records(RecordBan)))
@@ -229,6 +253,7 @@ func TestRegisterOrder(t *testing.T) {
 		a.put(r)
 		w.advanceClock(w.rand.Int64N(20) * ms)
 	}
+
 	for len(a.register.known) > 0 {
 		holds := a.Records(RecordHold)
 		if !slices.IsSortedFunc(holds, func(x, y Record) int { return x.Key().compare(y.Key()) }) || len(holds) != len(a.register.known) {

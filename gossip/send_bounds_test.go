@@ -17,13 +17,15 @@ func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 			a.consume(1, 1, 1)
 			a.tick()
 		}
+
 		a.closeStream(b)
+		wantEntries := 3*inFlight + 4 // three keys in each unacknowledged batch, and four in all later flushes
 		size := 0
 		for i := range 2000 {
 			a.consume(1, int64(i), 1, -1)
 			entries, bytes := a.Size()
-			if want := 3*inFlight + 4; entries > want {
-				t.Fatalf("after %d log records: got %d entries, want %d at most", i, entries, want)
+			if entries > wantEntries {
+				t.Fatalf("after %d log records: got %d entries, want %d at most", i, entries, wantEntries)
 			}
 			if i == 10 {
 				size = bytes
@@ -31,12 +33,14 @@ func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 				t.Fatalf("after %d flushes: got %d bytes, want at most twice the %d after 10", i, bytes, size)
 			}
 		}
+
 		if a.Head() != uint64(2000+inFlight) {
 			t.Fatalf("got %d log records, want %d", a.Head(), 2000+inFlight)
 		}
-		if got := a.Links(w.now)[0]; got.Behind != a.Head() || got.Backlog != 3*inFlight+4 {
-			t.Errorf("got behind %d, backlog %d; want %d, %d", got.Behind, got.Backlog, a.Head(), 3*inFlight+4)
+		if got := a.Links(w.now)[0]; got.Behind != a.Head() || got.Backlog != wantEntries {
+			t.Errorf("got behind %d, backlog %d; want %d, %d", got.Behind, got.Backlog, a.Head(), wantEntries)
 		}
+
 		a.openStream(b)
 		w.runFor(20 * ms)
 		if entries, _ := a.Size(); entries != 0 || !a.Quiet() {
@@ -50,17 +54,18 @@ func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 func TestLogHasRoomForEveryKey(t *testing.T) {
 	const keys, flushes = 100_000, 20
 	w, a, b := newPair(t, func(c *Config) { c.MaxBytes = 128 * keys })
-	for d := range uint64(flushes) {
+	for flush := range uint64(flushes) {
 		entries := make([]Entry, keys/flushes)
 		for i := range entries {
-			entries[i] = Entry{Limit: 1, Hash: d*keys + uint64(i), N: 1, Start: w.now}
+			entries[i] = Entry{Limit: 1, Hash: flush*keys + uint64(i), N: 1, Start: w.now}
 		}
 		a.append(entries)
-		if d < 3 { // in flight: these stay apart
+		if flush < 3 { // in flight: these stay apart
 			a.tick()
 		}
 		w.advanceClock(ms)
 	}
+
 	a.closeStream(b)
 	a.openStream(b)
 	w.runFor(500 * ms)
@@ -95,37 +100,41 @@ func TestFullLogDropsCursorsInOrder(t *testing.T) {
 		a.openStream(n)
 	}
 	w.runUntilIdle()
-	step := func() {
+
+	flushAndDeliver := func() {
 		w.advanceClock(10 * ms)
 		a.consume(distinctAmounts(20)...)
 		w.runUntilIdle()
 	}
-	step()
+	flushAndDeliver()
 	for _, n := range []*node{c, b, e, d} { // c falls furthest behind, but b dies first
 		a.closeStream(n)
-		step()
+		flushAndDeliver()
 	}
 	a.markDead(b)
 	w.advanceClock(ms)
 	a.markDead(c)
+
 	var order []string
-	for range 3000 { // fresh keys until the bound has been met a few times
+	for range 3000 { // new keys, until four cursors are dropped
 		a.append([]Entry{{Limit: 1, Hash: w.rand.Uint64(), N: 1, Start: w.now}})
 		w.advanceClock(10 * ms)
 		w.runUntilIdle()
 		if _, bytes := a.Size(); bytes > maxBytes {
 			t.Fatalf("got %d bytes, want %d at most", bytes, maxBytes)
 		}
-		for _, n := range a.notes {
-			order = append(order, w.node(n.Peer).name)
+		for _, warning := range a.notes {
+			order = append(order, w.node(warning.Peer).name)
 		}
 		if a.notes = nil; len(order) >= 4 {
 			break
 		}
 	}
 	if got := strings.Join(order, ""); got != "bced" {
-		t.Errorf("cursors were dropped in the order %q, want the dead, oldest first, then the slowest", got)
+		t.Errorf("cursors were dropped in the order %q, want bced: the dead, oldest first, then the slowest", got)
 	}
+
+	// The four peers return. Only f has kept up throughout.
 	for _, n := range []*node{b, c, d, e} {
 		a.markAlive(n)
 		a.openStream(n)
@@ -133,8 +142,8 @@ func TestFullLogDropsCursorsInOrder(t *testing.T) {
 	w.advanceClock(10 * ms)
 	w.runUntilIdle()
 	for _, n := range w.live[1:] {
-		if k, _ := n.Number(a.id); k != a.Head() || (n.Lost() > 0) != (n != f) {
-			t.Errorf("%s: got applied number %d of %d, lost %d; want the head, and a loss on all but f", n.name, k, a.Head(), n.Lost())
+		if applied, _ := n.Number(a.id); applied != a.Head() || (n.Lost() > 0) != (n != f) {
+			t.Errorf("%s: got applied number %d of %d, lost %d; want the head, and a loss on all but f", n.name, applied, a.Head(), n.Lost())
 		}
 	}
 	if !a.Quiet() {
@@ -151,12 +160,14 @@ func TestCursorDroppedDuringASession(t *testing.T) {
 	a.consume(1)
 	a.tick()
 	batch := w.interceptAll()
+
 	for i := range 100 {
 		a.append([]Entry{{Limit: 1, Hash: uint64(i), N: 1, Start: w.now}})
 	}
 	if len(a.redials) == 0 {
 		t.Fatal("setup: got no redial, want a full log to cause one")
 	}
+
 	w.deliverAll(batch)
 	w.runFor(1000 * ms)
 	if n, _ := b.Number(a.id); n != a.Head() || !a.Quiet() || len(b.notes) == 0 {
@@ -170,7 +181,7 @@ func TestCursorDroppedDuringASession(t *testing.T) {
 
 // A dead peer's cursor is kept for PartitionMemory, to the nanosecond, and Tick asks to be
 // called then.
-func TestDeathIsRemembered(t *testing.T) {
+func TestDeadPeersCursorIsKeptForPartitionMemory(t *testing.T) {
 	w, a, b := newPair(t)
 	a.closeStream(b)
 	a.markDead(b)
@@ -179,11 +190,13 @@ func TestDeathIsRemembered(t *testing.T) {
 	if want := w.now + a.cfg.PartitionMemory + 1; a.nextTick != want {
 		t.Errorf("Tick asks for %d, want %d", a.nextTick, want)
 	}
+
 	w.advanceClock(a.cfg.PartitionMemory)
 	a.tick()
 	if entries, _ := a.Size(); entries != 1 {
 		t.Errorf("got %d entries, want 1", entries)
 	}
+
 	w.advanceClock(1)
 	a.tick()
 	if entries, _ := a.Size(); entries != 0 || len(a.links) != 0 {
@@ -199,15 +212,16 @@ func TestOutputReleasesFrames(t *testing.T) {
 	_, a, b := newPair(t)
 	for range 3 {
 		a.Open(a.time(), b.id)
-		if len(a.Output().Frames) != 1 {
-			t.Fatal("want one HELLO")
+		if got := len(a.Output().Frames); got != 1 {
+			t.Fatalf("got %d frames, want one HELLO", got)
 		}
 	}
+
 	a.Output()
 	a.Output()
 	for _, f := range append(a.out.Frames[:cap(a.out.Frames)], a.frames[:cap(a.frames)]...) {
 		if f.Data != nil || f.Body != nil {
-			t.Error("a frame of an earlier Output is still held")
+			t.Error("a frame of an earlier Output is still referenced, want it released")
 		}
 	}
 }

@@ -28,6 +28,7 @@ func (s *slowStream) runOneSecond() {
 		if len(s.a.redials) > 0 {
 			s.a.redials, s.queue, s.waited = nil, nil, 0
 		}
+
 		s.queue = append(s.queue, w.intercept(func(p packet) bool { return p.from == s.a })...)
 		for s.waited += step; len(s.queue) > 0; s.queue, s.waited = s.queue[1:], 0 {
 			if s.queue[0].frame().batch != nil && s.waited < s.perPart+s.perByte*int64(len(s.queue[0].data)) {
@@ -47,7 +48,7 @@ func (s *slowStream) runOneSecond() {
 func TestCongestedLinkMakesProgress(t *testing.T) {
 	_, a, b := newPair(t, func(c *Config) { c.MaxFrame = 1024 })
 	s := &slowStream{a: a, perPart: 3500 * ms}
-	deliver := func(want int) {
+	runUntilApplied := func(want int) {
 		t.Helper()
 		for i := 0; !a.Quiet(); i++ {
 			if s.runOneSecond(); i > 180 {
@@ -58,29 +59,32 @@ func TestCongestedLinkMakesProgress(t *testing.T) {
 			t.Fatalf("applied %d entries, want %d", len(b.deltas), want)
 		}
 	}
+
 	a.consume(slices.Repeat([]int64{1}, 1000)...)
 	for i := 0; i < 16 || s.waited > 1000*ms; i++ { // until the link has adapted and a frame was just sent
 		s.runOneSecond()
 	}
+
 	redials := a.links[0].redials
-	if s.queue = nil; a.links[0].inFlight() != 1 {
+	s.queue = nil // that frame is lost
+	if a.links[0].inFlight() != 1 {
 		t.Fatalf("%d frames in flight, want 1", a.links[0].inFlight())
 	}
-	if deliver(1000); a.links[0].redials != redials {
-		t.Error("a lost frame was not retransmitted within its session")
+	if runUntilApplied(1000); a.links[0].redials != redials {
+		t.Error("a lost frame was not retransmitted within its session, want no redial")
 	}
 
 	s.perPart = 0
 	a.consume(1)
-	if deliver(1001); a.links[0].stalls != 0 {
-		t.Error("the link is still congested after a prompt acknowledgement")
+	if runUntilApplied(1001); a.links[0].stalls != 0 {
+		t.Errorf("got %d stalls after a prompt acknowledgement, want 0: the congestion is over", a.links[0].stalls)
 	}
 }
 
 // Lag grows while sessions start but no batch arrives.
 func TestLagGrowsAcrossSessions(t *testing.T) {
 	w, a, b := newPair(t)
-	s := &slowStream{a: a, perPart: 3_600_000 * ms}
+	s := &slowStream{a: a, perPart: hour}
 	a.consume(1)
 	for range 60 {
 		s.runOneSecond()
@@ -90,14 +94,15 @@ func TestLagGrowsAcrossSessions(t *testing.T) {
 	}
 }
 
-// A sustained overload shows as lag for longer than the minimum delay is remembered, and leaves
-// the sender's log, the stream and the receiver's buffer bounded. Only new keys cause loss.
+// A sustained overload keeps showing as lag, even after the 60 s over which the clock offset is estimated. The
+// sender's log, the stream and the receiver's buffer stay bounded. Only new keys cause loss.
 func TestOverloadIsBounded(t *testing.T) {
 	const maxBytes, perSecond = 128 << 10, 150
 	for name, newKeys := range map[string]bool{"fixed keys": false, "new keys": true} {
 		t.Run(name, func(t *testing.T) {
 			w, a, b := newPair(t, func(c *Config) { c.MaxFrame, c.MaxBytes = 1024, maxBytes })
 			s := &slowStream{a: a, perPart: 1000 * ms}
+
 			buffered := 0
 			for second := range 120 {
 				entries := make([]Entry, perSecond)
@@ -116,23 +121,26 @@ func TestOverloadIsBounded(t *testing.T) {
 					t.Fatalf("after %d s: worst lag %d ms, want over 2 s", second, lag/ms)
 				}
 			}
+
 			if buffered == 0 || (b.Lost() > 0) != newKeys {
 				t.Errorf("buffered up to %d bytes and lost %d log records, want some bytes, and a loss only with new keys", buffered, b.Lost())
 			}
+
 			for range 150 {
 				s.runOneSecond()
 			}
 			if !a.Quiet() || b.sources[a.id].parts.bytes != 0 {
-				t.Error("the backlog remains after the load has ended")
+				t.Error("the backlog remains after the load has ended, want it delivered within 150 s")
 			}
 		})
 	}
 }
 
-// A peer that has caught up after a pause must not be buried under copies of what it had queued.
+// After a stream has paused for a second, the origin does not keep its queue full with retransmissions.
 func TestSlowLinkIsNotFloodedWithCopies(t *testing.T) {
 	w, a, b := newPair(t)
 	w.autoRedial = true
+
 	var queue []packet
 	worst := 0
 	for step := range 600 { // one batch every 100 ms, on a stream that carries two
@@ -150,6 +158,7 @@ func TestSlowLinkIsNotFloodedWithCopies(t *testing.T) {
 		w.deliverAll(w.interceptAll())
 		worst = max(worst, len(queue))
 	}
+
 	if worst > 2*a.cfg.Window || len(queue) > 1 || a.links[0].redials > 0 {
 		t.Errorf("%d frames queued at worst and %d at the end, %d redials; want at most %d, 1 and 0", worst, len(queue), a.links[0].redials, 2*a.cfg.Window)
 	}

@@ -14,16 +14,20 @@ func TestGapCausesResend(t *testing.T) {
 		a.tick()
 	}
 	batches := w.intercept(sentBy(a, kindBatch))
+
+	// Only the third batch arrives.
 	w.deliver(batches[2])
 	acks := w.intercept(sentBy(b, kindAck))
 	if len(acks) != 1 || !acks[0].frame().ack.Gap || acks[0].frame().ack.Number != 0 || len(b.deltas) != 0 {
 		t.Fatalf("got ACKs %v and %d deltas, want one gap at 0", acks, len(b.deltas))
 	}
+
 	w.deliverAll(acks)
 	again := w.intercept(sentBy(a, kindBatch))
 	if len(again) != 3 {
 		t.Fatalf("got %v again, want three batches", again)
 	}
+
 	w.deliverAll(again)
 	if n, _ := b.Number(a.id); n != 3 {
 		t.Errorf("got applied number %d, want 3", n)
@@ -32,36 +36,42 @@ func TestGapCausesResend(t *testing.T) {
 
 // One lost batch makes the origin resend its window once, although every later batch reports the gap.
 func TestOneGapIsOneResend(t *testing.T) {
+	const window = 16 // the default Config.Window
 	w, a, b := newPair(t)
 	w.runFor(10 * ms)
 	var batches []packet
-	for range 16 {
+	for range window {
 		a.consume(1)
 		w.advanceClock(2 * ms)
 		a.tick()
 		batches = append(batches, w.intercept(sentBy(a, kindBatch))...)
 	}
-	if len(batches) != 16 {
+	if len(batches) != window {
 		t.Fatalf("got %d batches in flight, want 16", len(batches))
 	}
+
+	// The first batch is lost.
 	w.advanceClock(ms)
 	w.deliverAll(batches[1:])
 	w.advanceClock(ms)
 	w.deliverAll(w.intercept(sentBy(b, kindAck)))
 	again := w.intercept(sentBy(a, kindBatch))
-	if len(again) != 16 {
+	if len(again) != window {
 		t.Errorf("got %d batches again, want 16", len(again))
 	}
+
+	// It is lost once more.
 	w.advanceClock(ms)
-	w.deliverAll(again[1:]) // and the first is lost once more
+	w.deliverAll(again[1:])
 	w.advanceClock(ms)
 	w.deliverAll(w.intercept(sentBy(b, kindAck)))
-	if again = w.intercept(sentBy(a, kindBatch)); len(again) != 16 {
+	if again = w.intercept(sentBy(a, kindBatch)); len(again) != window {
 		t.Errorf("the second time got %d batches again, want 16", len(again))
 	}
+
 	w.deliverAll(again)
 	w.runFor(10 * ms)
-	if len(b.deltas) != 16 || !a.Quiet() {
+	if len(b.deltas) != window || !a.Quiet() {
 		t.Errorf("got %d deltas, quiet %v; want 16, true", len(b.deltas), a.Quiet())
 	}
 }
@@ -98,13 +108,21 @@ func TestAcknowledgementsOutOfOrder(t *testing.T) {
 	if len(acks) != 3 {
 		t.Fatalf("got %d acknowledgements, want 3", len(acks))
 	}
+
 	for _, step := range []struct {
-		ack  int
-		want uint64
-	}{{1, 2}, {0, 2}, {1, 2}, {2, 3}, {0, 3}, {2, 3}} {
+		ack        int // acks[i] acknowledges log record i+1
+		wantCursor uint64
+	}{
+		{ack: 1, wantCursor: 2},
+		{ack: 0, wantCursor: 2},
+		{ack: 1, wantCursor: 2},
+		{ack: 2, wantCursor: 3},
+		{ack: 0, wantCursor: 3},
+		{ack: 2, wantCursor: 3},
+	} {
 		w.deliver(acks[step.ack])
-		if got := a.links[0].cursor; got != step.want {
-			t.Fatalf("acknowledgement %d: got cursor %d, want %d", step.ack+1, got, step.want)
+		if got := a.links[0].cursor; got != step.wantCursor {
+			t.Fatalf("acknowledgement %d: got cursor %d, want %d", step.ack+1, got, step.wantCursor)
 		}
 	}
 	if !a.Quiet() {
@@ -117,6 +135,7 @@ func TestAcknowledgementsOutOfOrder(t *testing.T) {
 func TestAcknowledgementsAreSpaced(t *testing.T) {
 	w, a, b := newPair(t)
 	w.runFor(20 * ms)
+
 	acks, echo := 0, int64(0)
 	for range 100 {
 		a.consume(1)
@@ -133,6 +152,7 @@ func TestAcknowledgementsAreSpaced(t *testing.T) {
 		}
 		w.advanceClock(ms)
 	}
+
 	if acks < 25 || acks > 28 {
 		t.Errorf("got %d acknowledgements of 100 batches, want one in four", acks)
 	}
@@ -146,11 +166,12 @@ func TestAcknowledgementOfNothingSent(t *testing.T) {
 	w, a, b := newPair(t)
 	a.consume(1)
 	a.tick()
-	a.consume(2)
+	a.consume(2) // log record 2, which is not sent
+
 	l := a.links[0]
-	h := header{kindAck, a.id, b.id, l.session, l.nonce}
+	h := header{kind: kindAck, origin: a.id, peer: b.id, session: l.session, nonce: l.nonce}
 	for _, n := range []uint64{2, 3, 1 << 63} {
-		w.deliver(packet{b, a, encodeFrame(h, &ack{Number: n, Echo: w.now})})
+		w.deliver(packet{from: b, to: a, data: encodeFrame(h, &ack{Number: n, Echo: w.now})})
 		if l.cursor != 0 {
 			t.Fatalf("ACK of %d: got cursor %d, want 0", n, l.cursor)
 		}
@@ -164,22 +185,26 @@ func TestKeepaliveAndRedial(t *testing.T) {
 	if len(a.redials) > 0 || a.Links(w.now)[0].SilentFor != 0 || w.now-a.link(b.id).sentAt > 1000*ms {
 		t.Errorf("idle: got redials %v, want none and a ping every second", a.redials)
 	}
-	silent := w.now
-	for len(a.redials) == 0 && w.now < silent+5000*ms {
+
+	// From now on, all frames are lost.
+	silentSince := w.now
+	for len(a.redials) == 0 && w.now < silentSince+5000*ms {
 		w.advanceClock(50 * ms)
 		a.tick()
 		w.interceptAll()
 	}
-	if took := w.now - silent; took < 1500*ms || took > 2600*ms {
+	if took := w.now - silentSince; took < 1500*ms || took > 2600*ms {
 		t.Errorf("got a redial after %d ms of silence, want 1.5 s after the next ping", took/ms)
 	}
 	if !slices.Equal(a.redials, []uint64{b.id}) || a.Links(w.now)[0].InStep || a.Links(w.now)[0].Redials != 1 {
 		t.Errorf("got redials %v, links %+v; want one redial of b and no session", a.redials, a.Links(w.now))
 	}
+
 	w.runFor(5000 * ms)
 	if len(w.wire) > 0 || len(a.redials) != 1 {
 		t.Errorf("closed link: got %d frames and %d redials in all, want 0 and 1", len(w.wire), len(a.redials))
 	}
+
 	a.openStream(b)
 	w.runUntilIdle()
 	if !a.Quiet() {
@@ -194,7 +219,7 @@ func TestOneLostPing(t *testing.T) {
 		w.runFor(1500 * ms)
 		w.advanceClock(1000 * ms)
 		a.tick()
-		w.intercept(sentBy(a, kindPing))
+		w.intercept(sentBy(a, kindPing)) // lost
 	}
 	if len(a.redials) > 0 {
 		t.Errorf("got %d redials, want 0", len(a.redials))
@@ -220,10 +245,12 @@ func TestSlowPeerIsNotRedialled(t *testing.T) {
 		w.deliverAll(w.intercept(sentBy(b, kindAck)))
 		w.advanceClock(100 * ms)
 	}
+
 	if len(a.redials) > 0 {
 		t.Errorf("got %d redials, want 0", len(a.redials))
 	}
-	if sent > applied+16 {
+	const window = 16 // the default Config.Window
+	if sent > applied+window {
 		t.Errorf("got %d batches sent for %d applied, want at most 16 more", sent, applied)
 	}
 }
@@ -234,7 +261,7 @@ func TestStuckPeerIsRedialled(t *testing.T) {
 	a.consume(1)
 	for range 40 {
 		a.tick()
-		w.intercept(sentBy(a, kindBatch))
+		w.intercept(sentBy(a, kindBatch)) // lost
 		if l := a.links[0]; l.state == linkEstablished {
 			a.sendPing(w.now, l)
 			a.collect()

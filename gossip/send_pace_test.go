@@ -9,16 +9,17 @@ import (
 // After an idle period, the first batches are sent a quarter of the batch interval apart. Later ones are sent
 // once per interval.
 func TestPace(t *testing.T) {
-	const interval = 8
+	const interval, begin = 8, 1000
 	var p Pace
 	if due := p.Due(interval); due > 0 {
 		t.Errorf("the first batch is due at %d, want at once", due)
 	}
-	sentAt, now := []int64{}, int64(1000)
+
+	sentAt, now := []int64{}, int64(begin)
 	for range 10 {
 		now = max(now, p.Due(interval))
 		p.Mark(now, interval)
-		sentAt = append(sentAt, now-1000)
+		sentAt = append(sentAt, now-begin)
 	}
 	for i, want := range []int64{0, 2, 4, 6, 8, 16, 24, 32, 40, 48} {
 		if sentAt[i] != want {
@@ -43,6 +44,7 @@ func TestPaceLaws(t *testing.T) {
 				t.Fatalf("interval %d: sent at %d, the next is due at %d; want a quarter to a whole interval later", interval, now, due)
 			}
 		}
+
 		begin, n := now, int64(0)
 		for ; now < begin+100*interval; n++ {
 			now = max(now, p.Due(interval))

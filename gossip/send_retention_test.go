@@ -14,12 +14,13 @@ func withMemory(memory int64) func(*Config) {
 
 // If Config.Memory exceeds PartitionMemory, the log is retained that long for a dead peer. The peer remembers
 // its applied number too, and loses nothing when it returns.
-func TestCursorsAreKeptWhileItMatters(t *testing.T) {
+func TestCursorsAreKeptWhileUsageAffectsDecisions(t *testing.T) {
 	w, a, b := newPair(t, withMemory(2*hour))
 	a.consume(1)
 	w.runUntilIdle()
 	a.closeStream(b)
 	a.markDead(b)
+
 	for range 10 {
 		w.advanceClock(a.cfg.PartitionMemory)
 		a.consume(1, 1)
@@ -32,35 +33,38 @@ func TestCursorsAreKeptWhileItMatters(t *testing.T) {
 	if want := a.link(b.id).deadAt + 2*hour + 1; a.nextTick != want {
 		t.Errorf("Tick asks for %d, want %d", a.nextTick, want)
 	}
+
 	a.markAlive(b)
 	a.openStream(b)
 	w.runUntilIdle()
-	if h := b.appliedFrom[a.id]; h.sums[bucketKey(1, 0)] != 11 || h.sums[bucketKey(1, 1)] != 10 || b.Lost() != 0 || !a.Quiet() {
-		t.Errorf("got %v, lost %d; want 11 and 10 events, and no loss", h.sums, b.Lost())
+	if applied := b.appliedFrom[a.id]; applied.sums[bucketKey(1, 0)] != 1+10 || applied.sums[bucketKey(1, 1)] != 10 || b.Lost() != 0 || !a.Quiet() {
+		t.Errorf("got %v, lost %d; want 11 and 10 events, and no loss", applied.sums, b.Lost())
 	}
 }
 
 // A dead peer's cursor is kept for Config.Memory, but at least PartitionMemory and at most MaxMemory. A peer
 // that returns later counts its loss, and applies nothing twice.
 func TestCursorsAreNotKeptForEver(t *testing.T) {
-	for name, test := range map[string]struct{ matters, want int64 }{
-		"Memory":            {2 * hour, 2 * hour},
-		"MaxMemory at most": {1 << 62, 32 * 24 * hour},
-		"PartitionMemory":   {1, hour / 6},
+	for name, test := range map[string]struct{ memory, keptFor int64 }{
+		"Memory":            {memory: 2 * hour, keptFor: 2 * hour},
+		"MaxMemory at most": {memory: 1 << 62, keptFor: 32 * 24 * hour},
+		"PartitionMemory":   {memory: 1, keptFor: hour / 6},
 	} {
-		w, a, b := newPair(t, withMemory(test.matters))
+		w, a, b := newPair(t, withMemory(test.memory))
 		a.consume(1)
 		w.runUntilIdle()
 		a.closeStream(b)
 		a.markDead(b)
 		a.consume(2)
+
 		for _, late := range []int64{0, 1} {
-			w.advanceClock(test.want - (w.now - a.link(b.id).deadAt) + late)
+			w.advanceClock(test.keptFor - (w.now - a.link(b.id).deadAt) + late)
 			a.tick()
 			if kept := len(a.links) == 1; kept != (late == 0) {
 				t.Errorf("%s: %d ns after the deadline: got cursor kept %v, want %v", name, late, kept, late == 0)
 			}
 		}
+
 		b.tick()
 		a.markAlive(b)
 		a.openStream(b)
@@ -85,23 +89,26 @@ func TestStaleEntriesAreDropped(t *testing.T) {
 	a.markDead(b)
 	a.consume(5)
 	w.advanceClock(hour)
-	a.consume(0, 7)
+	a.consume(0, 7) // on another key
 	a.tick()
 	if entries, _ := a.Size(); entries != 2 || a.Forgiven() != 0 {
 		t.Errorf("while a live peer lacks them: got %d entries, %d events discarded, want 2 and 0", entries, a.Forgiven())
 	}
+
 	a.markDead(c)
-	w.advanceClock(hour/6 + 1)
+	w.advanceClock(a.cfg.PartitionMemory + 1)
 	a.tick()
 	if entries, _ := a.Size(); entries != 1 || a.Forgiven() != 5 {
 		t.Errorf("got %d entries, %d events discarded, want 1 and 5", entries, a.Forgiven())
 	}
+
 	w.advanceClock(hour / 2)
 	a.markAlive(b) // the second entry has become stale too, and is not sent
 	a.openStream(b)
-	if entries, _ := a.Size(); entries != 0 || a.Forgiven() != 12 {
+	if entries, _ := a.Size(); entries != 0 || a.Forgiven() != 5+7 {
 		t.Errorf("got %d entries, %d events discarded, want 0 and 12", entries, a.Forgiven())
 	}
+
 	w.deliverAll(w.intercept(sentBy(a, kindHello)))
 	w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
 	w.deliverAll(w.intercept(sentBy(a, kindStart)))
@@ -126,6 +133,7 @@ func TestLongDeadPeersAreBounded(t *testing.T) {
 	if got := len(a.links); got != peers {
 		t.Fatalf("got %d cursors, want %d for PartitionMemory", got, peers)
 	}
+
 	for range peers {
 		w.advanceClock(a.cfg.PartitionMemory / peers)
 		a.tick()
@@ -134,7 +142,8 @@ func TestLongDeadPeersAreBounded(t *testing.T) {
 	for range peers {
 		a.tick()
 	}
-	if got := len(a.links); got != maxLongDead || a.link(2) != nil || a.link(peers+1) == nil {
+	const firstDead, lastDead = 2, peers + 1 // incarnations
+	if got := len(a.links); got != maxLongDead || a.link(firstDead) != nil || a.link(lastDead) == nil {
 		t.Errorf("got %d cursors, want %d and the longest dead gone", got, maxLongDead)
 	}
 }
@@ -142,32 +151,39 @@ func TestLongDeadPeersAreBounded(t *testing.T) {
 // A node keeps the applied numbers of at most maxSilent silent origins, but forgets none before that is safe.
 // It forgets an origin that left gracefully early, unless repair needs its number.
 func TestSilentNumbersAreBounded(t *testing.T) {
-	t.Run("with repair", func(t *testing.T) { checkSilentNumbers(t, true, 1100) })
-	t.Run("without repair", func(t *testing.T) { checkSilentNumbers(t, false, 1099) })
+	const withRepair, withoutRepair = true, false
+	const oldestKept = 1000 + 100 // without repair, the origin that left frees one more place
+	t.Run("with repair", func(t *testing.T) { checkSilentNumbers(t, withRepair, oldestKept) })
+	t.Run("without repair", func(t *testing.T) { checkSilentNumbers(t, withoutRepair, oldestKept-1) })
 }
 
 // checkSilentNumbers adds 100 silent origins too many, numbered from 1000, and checks that those before
 // oldestKept are forgotten first.
 func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
+	const firstOrigin = 1000
+	const leftGracefully = firstOrigin + maxSilent
 	w := newWorld(t)
 	a := w.addNode("a", withMemory(24*hour), func(c *Config) { c.Repairs = repairs })
 	for i := range maxSilent + 100 {
 		s := &source{receivedAt: w.now + int64(i)}
 		s.applied.all = seqNum{seqKnown, 9}
-		a.sources[uint64(1000+i)] = s
+		a.sources[uint64(firstOrigin+i)] = s
 	}
-	a.sources[1000+maxSilent].left = true
+	a.sources[leftGracefully].left = true
+
 	safe := a.minSourceTTL() + a.cfg.Timeout
 	w.advanceClock(safe)
 	a.tick()
 	if got := len(a.sources); got != maxSilent+100 {
 		t.Fatalf("got %d numbers before it is safe to forget any, want all %d", got, maxSilent+100)
 	}
+
 	w.advanceClock(1000 * ms)
 	a.tick()
-	if got := len(a.sources); got != maxSilent || a.sources[oldestKept-1] != nil || a.sources[oldestKept] == nil || (a.sources[1000+maxSilent] != nil) != repairs {
+	if got := len(a.sources); got != maxSilent || a.sources[oldestKept-1] != nil || a.sources[oldestKept] == nil || (a.sources[leftGracefully] != nil) != repairs {
 		t.Errorf("got %d numbers, want %d without the longest silent, and the node that left only with repair", got, maxSilent)
 	}
+
 	w.advanceClock(a.sourceTTL())
 	a.tick()
 	if got := len(a.sources); got != 0 {
@@ -185,17 +201,19 @@ func TestLossOfAnUnknownLogIsCounted(t *testing.T) {
 		for range 3 {
 			a.consume(1) // dropped at once, because a has no peer
 		}
+
 		a.markAlive(b)
 		b.markAlive(a)
 		a.openStream(b)
 		a.consume(1)
 		w.runUntilIdle()
-		lost := uint64(0)
+
+		wantLost := uint64(0)
 		if joins {
-			lost = 3
+			wantLost = 3
 		}
-		if n, _ := b.Number(a.id); n != 4 || b.Lost() != lost {
-			t.Errorf("joins %v: got applied number %d, lost %d; want 4, %d", joins, n, b.Lost(), lost)
+		if n, _ := b.Number(a.id); n != 4 || b.Lost() != wantLost {
+			t.Errorf("joins %v: got applied number %d, lost %d; want 4, %d", joins, n, b.Lost(), wantLost)
 		}
 	}
 }

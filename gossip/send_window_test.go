@@ -9,8 +9,10 @@ import (
 )
 
 // At most Window frames are in flight on a link. Later flushes coalesce while they wait.
-func TestWindow(t *testing.T) {
-	w, a, b := newPair(t, func(c *Config) { c.Window = 6 })
+func TestSendWindowLimitsFramesInFlight(t *testing.T) {
+	const window = 6
+	const wantEntries = window + 1 // one for each batch in flight, and one for all later flushes
+	w, a, b := newPair(t, func(c *Config) { c.Window = window })
 	sent := 0
 	for range 20 {
 		w.advanceClock(5 * ms)
@@ -18,11 +20,12 @@ func TestWindow(t *testing.T) {
 		a.tick()
 		sent += len(w.intercept(sentBy(a, kindBatch)))
 	}
-	if entries, _ := a.Size(); sent != 6 || entries != 7 || a.Links(w.now)[0].InFlight != 6 {
+	if entries, _ := a.Size(); sent != window || entries != wantEntries || a.Links(w.now)[0].InFlight != window {
 		t.Errorf("got %d batches sent and %d entries in the log, want 6 and 7", sent, entries)
 	}
+
 	w.runFor(400 * ms)
-	if len(b.deltas) != 7 || !a.Quiet() {
+	if len(b.deltas) != wantEntries || !a.Quiet() {
 		t.Errorf("got %d deltas, want 7", len(b.deltas))
 	}
 }
@@ -30,23 +33,31 @@ func TestWindow(t *testing.T) {
 // The send window grows with the round trip, up to 256 frames, so that a distant peer still gets a batch in
 // every batch interval.
 func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
-	for _, test := range []struct{ trip, want int64 }{{0, 16}, {10, 16}, {100, 59}, {200, 109}, {2000, 256}} {
+	const extra = 9 // frames: 4 that await a delayed ACK, 3 of pacing credit, and 2 spare
+	for _, test := range []struct{ tripMs, want int64 }{
+		{tripMs: 0, want: 16}, // the default Config.Window
+		{tripMs: 10, want: 16},
+		{tripMs: 100, want: 100/2 + extra}, // one batch every 2 ms
+		{tripMs: 200, want: 200/2 + extra},
+		{tripMs: 2000, want: 256},
+	} {
 		w := newWorld(t)
 		a, b := w.addNode("a"), w.addNode("b")
 		a.markAlive(b)
 		b.markAlive(a)
 		a.openStream(b)
-		for _, wait := range []int64{test.trip, 0} { // HELLO and WELCOME, START and ACK
+		for _, wait := range []int64{test.tripMs, 0} { // HELLO and WELCOME, START and ACK
 			outbound := w.interceptAll()
 			w.advanceClock(wait * ms)
 			w.deliverAll(outbound)
 			w.deliverAll(w.interceptAll())
 			a.link(b.id).roundTrip = rolling.Min{}
-			a.link(b.id).roundTrip.Observe(w.now, test.trip*ms)
+			a.link(b.id).roundTrip.Observe(w.now, test.tripMs*ms)
 		}
 		if !a.Quiet() {
-			t.Fatal("the link is not open")
+			t.Fatal("setup: Quiet = false, want the session established")
 		}
+
 		sent := 0
 		for range 300 {
 			w.advanceClock(2 * ms)
@@ -56,7 +67,7 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 			a.link(b.id).progressAt = w.now // nothing is sent again
 		}
 		if int64(sent) != test.want {
-			t.Errorf("round trip %d ms: got %d batches in flight, want %d", test.trip, sent, test.want)
+			t.Errorf("round trip %d ms: got %d batches in flight, want %d", test.tripMs, sent, test.want)
 		}
 	}
 }
@@ -64,7 +75,11 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 // A large frame takes several places in the send window, which bounds the bytes in flight.
 func TestLargeFramesCountAsSeveral(t *testing.T) {
 	testkit.Long(t)
-	for _, test := range []struct{ entries, want int }{{1000, 8}, {20_000, 4}, {40_000, 2}} {
+	for _, test := range []struct{ entries, want int }{
+		{entries: 1000, want: 8},
+		{entries: 20_000, want: 8 / 2}, // each full 128 KiB takes another of the 8 places
+		{entries: 40_000, want: 8 / 4},
+	} {
 		w, a, _ := newPair(t, func(c *Config) { c.Window, c.MaxFrame = 8, 2<<20 })
 		for range 10 {
 			w.advanceClock(10 * ms)
@@ -74,6 +89,7 @@ func TestLargeFramesCountAsSeveral(t *testing.T) {
 		if got := len(w.intercept(sentBy(a, kindBatch))); got != test.want {
 			t.Errorf("%d entries each: got %d batches in flight, want %d", test.entries, got, test.want)
 		}
+
 		w.advanceClock(a.cfg.Resend)
 		w.runFor(20 * ms)
 		if !a.Quiet() {
@@ -85,6 +101,7 @@ func TestLargeFramesCountAsSeveral(t *testing.T) {
 // A link sends one batch per batch interval, after a short burst at a quarter of that interval. Tick returns
 // when the next is due. The interval grows with the cluster.
 func TestBatchInterval(t *testing.T) {
+	const interval = 2 * ms // the default
 	w, a, _ := newPair(t)
 	w.advanceClock(10 * ms)
 	var sent []int64 // tenths of a ms
@@ -94,7 +111,7 @@ func TestBatchInterval(t *testing.T) {
 		for range w.intercept(sentBy(a, kindBatch)) {
 			sent = append(sent, i)
 		}
-		if due := a.links[0].pace.Due(2 * ms); a.links[0].sent < a.Head() && a.nextTick > due {
+		if due := a.links[0].pace.Due(interval); a.links[0].sent < a.Head() && a.nextTick > due {
 			t.Fatalf("got the next tick at %d, want it by %d, when a batch is due", a.nextTick, due)
 		}
 		w.advanceClock(ms / 10)
@@ -102,6 +119,7 @@ func TestBatchInterval(t *testing.T) {
 	if want := []int64{0, 5, 10, 15, 20, 40, 60, 80}; !slices.Equal(sent, want) {
 		t.Errorf("got batches at %d, want them at %d tenths of a ms", sent, want)
 	}
+
 	for range 9 {
 		a.markAlive(w.addNode("x"))
 	}

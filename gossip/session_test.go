@@ -7,36 +7,38 @@ import (
 
 // Replaying all frames of a session applies nothing again, even after the receiver has forgotten the origin.
 func TestLateFramesOfADeadSession(t *testing.T) {
-	w, b, a := newPair(t)
-	w.intercept(sentBy(b, kindHello))
-	b.openStream(a)
-	b.consume(5)
+	w, origin, peer := newPair(t)
+	w.intercept(sentBy(origin, kindHello))
+	origin.openStream(peer)
+	origin.consume(5)
+
 	var old []packet
-	for range 5 { // record the whole session while it works
-		b.tick()
-		now := w.interceptAll()
-		for _, p := range now {
-			if p.to == a {
+	for range 5 { // capture the whole session while it works
+		origin.tick()
+		frames := w.interceptAll()
+		for _, p := range frames {
+			if p.to == peer {
 				old = append(old, p)
 			}
 		}
-		w.deliverAll(now)
+		w.deliverAll(frames)
 	}
-	if n, _ := a.Number(b.id); n != 1 {
+	if n, _ := peer.Number(origin.id); n != 1 {
 		t.Fatalf("got applied number %d, want 1", n)
 	}
+
 	for _, forgotten := range []bool{false, true} {
 		if forgotten {
-			w.advanceClock(a.sourceTTL() + 1)
-			a.tick()
-			if _, known := a.Number(b.id); known {
+			w.advanceClock(peer.sourceTTL() + 1)
+			peer.tick()
+			if _, known := peer.Number(origin.id); known {
 				t.Fatal("setup: the silent origin's applied number is still known, want it forgotten")
 			}
 		}
-		before := len(a.deltas)
+		before := len(peer.deltas)
 		w.deliverAll(old)
 		w.deliverAll(old)
-		if got := len(a.deltas) - before; got != 0 {
+		if got := len(peer.deltas) - before; got != 0 {
 			t.Errorf("forgotten %v: got %d deltas from replayed frames, want 0", forgotten, got)
 		}
 		w.interceptAll()
@@ -45,56 +47,63 @@ func TestLateFramesOfADeadSession(t *testing.T) {
 
 // A HELLO of an earlier session, or a duplicate in an established one, gets no reply and changes nothing.
 func TestLateHelloIsNotAnswered(t *testing.T) {
-	w, b, a := newPair(t)
-	b.closeStream(a)
-	b.openStream(a)
-	first := w.intercept(sentBy(b, kindHello))
-	b.closeStream(a)
-	b.openStream(a)
-	second := w.intercept(sentBy(b, kindHello))
+	w, origin, peer := newPair(t)
+	origin.closeStream(peer)
+	origin.openStream(peer)
+	first := w.intercept(sentBy(origin, kindHello))
+	origin.closeStream(peer)
+	origin.openStream(peer)
+	second := w.intercept(sentBy(origin, kindHello))
+
 	w.deliverAll(second)
 	w.deliverAll(first)
 	w.runUntilIdle()
+
+	// The second session is established, and both HELLOs arrive again.
 	w.advanceClock(5 * ms)
 	w.deliverAll(first)
 	w.deliverAll(second)
-	if len(w.wire) > 0 || a.sources[b.id].receivedAt == w.now || !b.Quiet() {
-		t.Errorf("got replies %v, quiet %v; want none, true", w.wire, b.Quiet())
+	if len(w.wire) > 0 || peer.sources[origin.id].receivedAt == w.now || !origin.Quiet() {
+		t.Errorf("got replies %v, quiet %v; want none, true", w.wire, origin.Quiet())
 	}
 }
 
 // Each frame after the HELLO needs both incarnations, the session and the nonce.
 func TestForeignFramesChangeNothing(t *testing.T) {
-	w, b, a := newPair(t)
-	b.consume(5)
-	b.tick()
-	batch := w.intercept(sentBy(b, kindBatch))[0].frame()
+	w, origin, peer := newPair(t)
+	origin.consume(5)
+	origin.tick()
+	batch := w.intercept(sentBy(origin, kindBatch))[0].frame()
 	h := batch.header
 	others := map[string]header{
-		"origin":  {kindBatch, h.origin + 5, h.peer, h.session, h.nonce},
-		"peer":    {kindBatch, h.origin, h.peer + 5, h.session, h.nonce},
-		"session": {kindBatch, h.origin, h.peer, h.session + 1, h.nonce},
-		"older":   {kindBatch, h.origin, h.peer, h.session - 1, h.nonce},
-		"nonce":   {kindBatch, h.origin, h.peer, h.session, h.nonce + 1},
+		"origin":  {kind: kindBatch, origin: h.origin + 5, peer: h.peer, session: h.session, nonce: h.nonce},
+		"peer":    {kind: kindBatch, origin: h.origin, peer: h.peer + 5, session: h.session, nonce: h.nonce},
+		"session": {kind: kindBatch, origin: h.origin, peer: h.peer, session: h.session + 1, nonce: h.nonce},
+		"older":   {kind: kindBatch, origin: h.origin, peer: h.peer, session: h.session - 1, nonce: h.nonce},
+		"nonce":   {kind: kindBatch, origin: h.origin, peer: h.peer, session: h.session, nonce: h.nonce + 1},
 	}
+
 	for name, h := range others {
-		w.deliver(packet{b, a, encodeBatch(h, batch.batch, batch.body)})
-		if n, _ := a.Number(b.id); n != 0 || len(a.deltas) > 0 || len(w.wire) > 0 {
-			t.Errorf("a batch with another %s: got applied number %d, %d deltas, %d replies; want all 0", name, n, len(a.deltas), len(w.wire))
+		w.deliver(packet{from: origin, to: peer, data: encodeBatch(h, batch.batch, batch.body)})
+		if n, _ := peer.Number(origin.id); n != 0 || len(peer.deltas) > 0 || len(w.wire) > 0 {
+			t.Errorf("a batch with another %s: got applied number %d, %d deltas, %d replies; want all 0", name, n, len(peer.deltas), len(w.wire))
 		}
 	}
-	w.deliver(packet{b, a, encodeBatch(h, batch.batch, batch.body)})
-	reply := w.intercept(sentBy(a, kindAck))[0]
+
+	// The valid batch gets an ACK, to which the same rule applies.
+	w.deliver(packet{from: origin, to: peer, data: encodeBatch(h, batch.batch, batch.body)})
+	reply := w.intercept(sentBy(peer, kindAck))[0]
 	good := reply.frame()
 	for name, h := range others {
 		h.kind = kindAck
-		w.deliver(packet{a, b, encodeFrame(h, good.ack)})
-		if b.links[0].cursor != 0 {
-			t.Fatalf("an ACK with another %s: got cursor %d, want 0", name, b.links[0].cursor)
+		w.deliver(packet{from: peer, to: origin, data: encodeFrame(h, good.ack)})
+		if origin.links[0].cursor != 0 {
+			t.Fatalf("an ACK with another %s: got cursor %d, want 0", name, origin.links[0].cursor)
 		}
 	}
+
 	w.deliver(reply)
-	if !b.Quiet() {
+	if !origin.Quiet() {
 		t.Error("Quiet = false after the valid ACK, want true")
 	}
 }
@@ -109,13 +118,14 @@ func TestStartIsRepeatedUntilAcknowledged(t *testing.T) {
 	a.openStream(b)
 	w.deliverAll(w.intercept(sentBy(a, kindHello)))
 	w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
+
 	starts := len(w.intercept(sentBy(a, kindStart)))
 	for range 20 {
 		w.advanceClock(100 * ms)
 		a.tick()
 		starts += len(w.intercept(sentBy(a, kindStart)))
 		if a.Quiet() {
-			t.Fatal("quiet without an acknowledged START")
+			t.Fatal("Quiet = true without an acknowledged START, want false")
 		}
 	}
 	if starts != 5 { // at 0, 300, 600, 900 and 1200 ms
@@ -124,6 +134,7 @@ func TestStartIsRepeatedUntilAcknowledged(t *testing.T) {
 	if !slices.Equal(a.redials, []uint64{b.id}) {
 		t.Errorf("got redials %v, want one", a.redials)
 	}
+
 	a.closeStream(b)
 	a.openStream(b)
 	w.runUntilIdle()
@@ -139,7 +150,7 @@ func TestHelloIsRepeatedUntilWelcomed(t *testing.T) {
 	a.markAlive(b)
 	b.markAlive(a)
 	a.openStream(b)
-	w.interceptAll()
+	w.interceptAll() // the first HELLO is lost
 	w.runFor(400 * ms)
 	if !a.Quiet() || len(a.redials) > 0 {
 		t.Errorf("a lost HELLO: quiet %v, redials %v; want true, none", a.Quiet(), a.redials)
@@ -151,6 +162,7 @@ func TestStartAboveTheNumberIsCounted(t *testing.T) {
 	w, a, b := newPair(t)
 	a.consume(1)
 	w.runUntilIdle()
+
 	a.closeStream(b)
 	a.markDead(b)
 	a.consume(2)
@@ -160,6 +172,7 @@ func TestStartAboveTheNumberIsCounted(t *testing.T) {
 	if entries, _ := a.Size(); entries != 0 {
 		t.Fatalf("got %d entries in the log, want 0", entries)
 	}
+
 	a.markAlive(b)
 	a.openStream(b)
 	w.runUntilIdle()
@@ -167,7 +180,7 @@ func TestStartAboveTheNumberIsCounted(t *testing.T) {
 		t.Errorf("got applied number %d, lost %d; want 3, 2", n, b.Lost())
 	}
 	if len(b.notes) != 1 {
-		t.Errorf("got notes %v, want one", b.notes)
+		t.Errorf("got warnings %v, want one", b.notes)
 	}
 }
 
@@ -181,8 +194,9 @@ func TestStartBelowTheNumberIsRefused(t *testing.T) {
 	a.openStream(b)
 	w.deliverAll(w.intercept(sentBy(a, kindHello)))
 	nonce := w.intercept(sentBy(b, kindWelcome))[0].frame().header.nonce
-	h := header{kindStart, a.id, b.id, a.link(b.id).session, nonce}
-	w.deliver(packet{a, b, encodeFrame(h, &start{Numbers: []uint64{0}, Parts: 1, Sent: w.now})})
+
+	h := header{kind: kindStart, origin: a.id, peer: b.id, session: a.link(b.id).session, nonce: nonce}
+	w.deliver(packet{from: a, to: b, data: encodeFrame(h, &start{Numbers: []uint64{0}, Parts: 1, Sent: w.now})})
 	if n, _ := b.Number(a.id); n != 1 || b.Heard() || len(w.wire) > 0 {
 		t.Errorf("got applied number %d, session established %v, replies %v; want 1, false, none", n, b.Heard(), w.wire)
 	}
@@ -198,19 +212,19 @@ func TestUnreachableMembersArePassedOver(t *testing.T) {
 	b.markAlive(a)
 	c.markAlive(a)
 	for _, step := range []struct {
-		what string
-		do   func()
-		want bool
+		what      string
+		do        func()
+		wantReady bool
 	}{
-		{"both peers are silent", func() {}, false},
-		{"both are silent after JoinTimeout", func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, false},
-		{"b establishes a session", func() { b.openStream(a); w.runFor(10 * ms) }, true},
-		{"c dies and returns", func() { a.markDead(c); a.markAlive(c) }, false},
-		{"c is silent after JoinTimeout", func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, true},
+		{what: "both peers are silent", do: func() {}, wantReady: false},
+		{what: "both are silent after JoinTimeout", do: func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, wantReady: false},
+		{what: "b establishes a session", do: func() { b.openStream(a); w.runFor(10 * ms) }, wantReady: true},
+		{what: "c dies and returns", do: func() { a.markDead(c); a.markAlive(c) }, wantReady: false},
+		{what: "c is silent after JoinTimeout", do: func() { w.advanceClock(a.cfg.JoinTimeout + 1) }, wantReady: true},
 	} {
 		step.do()
-		if got := a.Ledger.Heard(w.now); got != step.want {
-			t.Errorf("%s: got %v, want %v", step.what, got, step.want)
+		if got := a.Ledger.Heard(w.now); got != step.wantReady {
+			t.Errorf("%s: got %v, want %v", step.what, got, step.wantReady)
 		}
 	}
 }
@@ -220,8 +234,9 @@ func TestLagIncludesTheTimeToApply(t *testing.T) {
 	w, a, b := newPair(t)
 	b.openStream(a)
 	w.runFor(10 * ms)
+
 	before := a.Links(w.now)[0].LagMax
-	a.Took(w.now, 3*ms)
+	a.Took(w.now, 3*ms) // how long it took to apply deltas
 	a.Took(w.now, ms)
 	if got := a.Links(w.now)[0].LagMax - before; got != 3*ms {
 		t.Errorf("LagMax grew by %d ns, want 3 ms", got)
@@ -237,12 +252,14 @@ func TestSessionsGoOnAfterACursorIsFreed(t *testing.T) {
 		a.openStream(b)
 		w.runUntilIdle()
 	}
+
 	a.markDead(b)
 	w.advanceClock(a.cfg.PartitionMemory + 1)
 	a.tick()
 	a.markAlive(b)
 	a.openStream(b)
 	w.runUntilIdle()
+
 	a.consume(4)
 	w.runUntilIdle()
 	if n, _ := b.Number(a.id); n != 1 || !a.Quiet() {

@@ -17,7 +17,7 @@ var joinMessages = map[string]func(t *rapid.T) (want frame, data []byte){
 		return frame{header: h, holding: &m, sent: m.Sent}, encodeFrame(h, &m)
 	},
 	"want": func(t *rapid.T) (frame, []byte) {
-		m := want{rapid.Uint64().Draw(t, "ask"), rapid.IntRange(0, Chunks-1).Draw(t, "chunk"), smallInts.Draw(t, "have"), rapid.Bool().Draw(t, "again"), uints.Draw(t, "holders")}
+		m := want{rapid.Uint64().Draw(t, "request"), rapid.IntRange(0, Chunks-1).Draw(t, "chunk"), smallInts.Draw(t, "have"), rapid.Bool().Draw(t, "again"), uints.Draw(t, "holders")}
 		h := drawHeader(t, kindWant)
 		return frame{header: h, want: &m}, encodeFrame(h, &m)
 	},
@@ -26,13 +26,13 @@ var joinMessages = map[string]func(t *rapid.T) (want frame, data []byte){
 			return originSeq{rapid.Uint64().Draw(t, "origin"), seqNum{seqKnown, rapid.Uint64().Draw(t, "n")}, rapid.Int64().Draw(t, "silent")}
 		}), 0, 4)
 		parts, to := rapid.IntRange(1, 1<<20).Draw(t, "parts"), rapid.IntRange(1, Chunks).Draw(t, "to")
-		m := chunk{rapid.Uint64().Draw(t, "ask"), rapid.IntRange(0, to-1).Draw(t, "from"), to, rapid.IntRange(0, parts-1).Draw(t, "part"), parts,
-			rapid.Int64().Draw(t, "sent"), rapid.Int64().Draw(t, "cut"), numbers.Draw(t, "vector"), rapid.Int64().Draw(t, "wall")}
+		m := chunk{rapid.Uint64().Draw(t, "request"), rapid.IntRange(0, to-1).Draw(t, "from"), to, rapid.IntRange(0, parts-1).Draw(t, "part"), parts,
+			rapid.Int64().Draw(t, "sent"), rapid.Int64().Draw(t, "snapshotAt"), numbers.Draw(t, "vector"), rapid.Int64().Draw(t, "wall")}
 		h, body := drawHeader(t, kindChunk), rapid.SliceOfN(rapid.Byte(), 0, 300).Draw(t, "body")
 		return frame{header: h, chunk: &m, body: body, sent: m.Sent}, encodeChunk(h, &m, body)
 	},
 	"refused": func(t *rapid.T) (frame, []byte) {
-		m := refused{rapid.Uint64().Draw(t, "ask"), rapid.Bool().Draw(t, "joining"), uints.Draw(t, "missing"), rapid.Int64().Draw(t, "sent")}
+		m := refused{rapid.Uint64().Draw(t, "request"), rapid.Bool().Draw(t, "joining"), uints.Draw(t, "missing"), rapid.Int64().Draw(t, "sent")}
 		h := drawHeader(t, kindRefused)
 		return frame{header: h, refused: &m, sent: m.Sent}, encodeFrame(h, &m)
 	},
@@ -65,19 +65,22 @@ func normalizeJoin(f frame) frame {
 // joinSamples returns a valid frame of each kind that a state transfer uses, and then a body of rows.
 func joinSamples() [][]byte {
 	h := header{origin: 1, peer: 2, session: 1, nonce: 1 << 63}
-	of := func(kind uint8) header { h := h; h.kind = kind; return h }
+	headerOf := func(kind uint8) header { h := h; h.kind = kind; return h }
 	body := rowBody()
 	return [][]byte{
-		encodeFrame(of(kindHolding), &holding{From: 3, Sent: 5}),
-		encodeFrame(of(kindWant), &want{Request: 1, Chunk: 63, Have: 2, Again: true, Holders: []uint64{1, 1 << 63}}),
-		encodeChunk(of(kindChunk), &chunk{Request: 1, From: 0, To: Chunks, Part: 0, Parts: 1, Sent: 5, SnapshotAt: 4, Numbers: []originSeq{
+		encodeFrame(headerOf(kindHolding), &holding{From: 3, Sent: 5}),
+		encodeFrame(headerOf(kindWant), &want{Request: 1, Chunk: 63, Have: 2, Again: true, Holders: []uint64{1, 1 << 63}}),
+		encodeChunk(headerOf(kindChunk), &chunk{Request: 1, From: 0, To: Chunks, Part: 0, Parts: 1, Sent: 5, SnapshotAt: sampleSnapshotAt, Numbers: []originSeq{
 			{origin: 1, seqNum: seqNum{seqKnown, 3}},
 			{origin: 9, seqNum: seqNum{seqKnown, 1}, silent: 1 << 40},
 		}, Wall: 7}, body),
-		encodeFrame(of(kindRefused), &refused{Request: 1, Joining: true, Missing: []uint64{3}, Sent: 5}),
+		encodeFrame(headerOf(kindRefused), &refused{Request: 1, Joining: true, Missing: []uint64{3}, Sent: 5}),
 		body,
 	}
 }
+
+// sampleSnapshotAt is the time of the snapshot in joinSamples and rowBody.
+const sampleSnapshotAt = 4
 
 // rowBody returns a chunk's body with a definition, holds, and rows of every shape.
 func rowBody() []byte {
@@ -85,7 +88,7 @@ func rowBody() []byte {
 	for i, r := range someRecords()[:2] {
 		holds = append(holds, Held{*r, int64(i) - 1})
 	}
-	return encodeRows(4, []Definition{{ID: 1, Name: "api", Text: "10/s"}}, someRows(30), holds, 1<<20)[0]
+	return encodeRows(sampleSnapshotAt, []Definition{{ID: 1, Name: "api", Text: "10/s"}}, someRows(30), holds, 1<<20)[0]
 }
 
 // A state transfer's frame or body is an error if it is truncated at any byte.
@@ -94,7 +97,7 @@ func TestTruncatedJoinFramesAreRejected(t *testing.T) {
 	for i, data := range samples {
 		decode := func(data []byte) error { _, err := decodeFrame(data); return err }
 		if i == len(samples)-1 {
-			decode = func(data []byte) error { return decodeRows(data, 4, &Chunk{}) }
+			decode = func(data []byte) error { return decodeRows(data, sampleSnapshotAt, &Chunk{}) }
 		}
 		if err := decode(data); err != nil {
 			t.Errorf("sample %d: %v", i, err)
@@ -110,7 +113,7 @@ func TestTruncatedJoinFramesAreRejected(t *testing.T) {
 // A CHUNK or WANT whose chunks or parts are out of range is an error.
 func TestInvalidJoinFramesAreRejected(t *testing.T) {
 	h := header{kind: kindChunk, origin: 1, peer: 2, session: 1, nonce: 1}
-	body := []byte{0x94, 0x90, 0x90, 0x90, 0xc4, 0}
+	body := []byte{0x94, 0x90, 0x90, 0x90, 0xc4, 0} // no definitions, rows, holds or counted events
 	for name, m := range map[string]chunk{
 		"empty range":       {From: 3, To: 3, Parts: 1},
 		"reversed range":    {From: 3, To: 2, Parts: 1},
@@ -119,9 +122,10 @@ func TestInvalidJoinFramesAreRejected(t *testing.T) {
 		"part out of range": {From: 3, To: 4, Part: 1, Parts: 1},
 	} {
 		if _, err := decodeFrame(encodeChunk(h, &m, body)); err == nil {
-			t.Errorf("CHUNK, %s: got no error", name)
+			t.Errorf("CHUNK, %s: got no error, want one", name)
 		}
 	}
+
 	h.kind = kindWant
 	if _, err := decodeFrame(encodeFrame(h, &want{Chunk: Chunks})); err == nil {
 		t.Error("decoded a WANT for a chunk out of range, want an error")
