@@ -10,22 +10,27 @@ import (
 // network drops, duplicates and reorders frames, and breaks streams. One node empties the bucket first, so
 // it is never full.
 func TestBalancesAgree(t *testing.T) {
+	const keys = 2
 	compared := 0
 	runs := 0
 	for seed := range seeds(t, testkit.Size(3, 10, 30)) {
 		runs++
 		o := Chaos(seed)
 		o.Ledger.MaxBytes, o.Ledger.PartitionMemory, o.DriftPPM = 0, 0, 0 // no lost log records and no clock drift
-		o.Limits = []Limit{{Name: "api", Events: 100, Per: Second, Burst: 1000, Keys: 2}}
-		net := o.Net
+		o.Limits = []Limit{{Name: "api", Events: 100, Per: Second, Burst: 1000, Keys: keys}}
+		faultyNet := o.Net
 		o.Net = Net{Delay: Millisecond} // a full bucket dates an update later by the delay
 		w := New(o)
 		w.DiscoverAll(Millisecond)
-		_ = w.Run(500 * Millisecond)
-		w.Take(0, Request{Key: 0, N: 1000})
-		w.Take(1, Request{Key: 1, N: 1000})
-		_ = w.Run(500 * Millisecond)
-		w.opts.Net, w.since = net, w.now
+		w.advance(500 * Millisecond)
+
+		// Empty both buckets while the network is reliable.
+		w.Take(node0, Request{Key: firstKey, N: 1000})
+		w.Take(node1, Request{Key: secondKey, N: 1000})
+		w.advance(500 * Millisecond)
+
+		// The oracle compares only buckets that have not been full after w.since.
+		w.opts.Net, w.since = faultyNet, w.now
 		w.Drive(Load{PerSecond: 600, Most: 2}, 3*Second)
 		for range 12 {
 			w.randomHarmlessFault(w.now + w.between(0, 3*Second))
@@ -37,16 +42,20 @@ func TestBalancesAgree(t *testing.T) {
 			t.Error(err)
 		}
 		compared += w.Stats.Reached[Compared]
-		_ = w.Run(2200 * Millisecond)
+
+		// Under overload, a node may yield some refill to its peers, which the oracle tolerates. That must end
+		// soon after the load does, so compare again without the tolerance.
+		w.advance(2200 * Millisecond)
 		for _, n := range w.nodes {
-			clear(n.book.yielded) // every node must have stopped yielding
+			clear(n.book.yielded)
 		}
 		if err := w.checkQuiet(); err != nil {
 			t.Error(err)
 		}
 	}
-	if compared != 2*runs {
-		t.Errorf("compared the balances of %d keys, want all %d", compared, 2*runs)
+
+	if compared != keys*runs {
+		t.Errorf("compared the balances of %d keys, want all %d", compared, keys*runs)
 	}
 }
 
@@ -55,15 +64,16 @@ func TestBalancesAgree(t *testing.T) {
 func TestFaultsChangeNoTotal(t *testing.T) {
 	testkit.Long(t)
 	for seed := range seeds(t, 10) {
-		var remaining [2][]int64
+		var remaining [2][]int64 // without and with faults; in each, three keys per node
 		for i, faulty := range []bool{false, true} {
 			o := Chaos(seed)
 			o.Ledger.MaxBytes, o.Ledger.PartitionMemory = 0, 0
-			o.Limits = []Limit{{Name: "daily", Events: 1000, Per: 24 * 3600 * Second, Burst: 1000, Keys: 3}}
+			o.Limits = []Limit{{Name: "daily", Events: 1000, Per: 24 * hour, Burst: 1000, Keys: 3}}
 			w := New(o)
 			w.DiscoverAll(50 * Millisecond)
 			w.faultsEnded = true
-			_ = w.Run(Second) // until all have joined, because a node that is declared dead earlier loses updates
+			w.advance(Second) // until all have joined, because a node that is declared dead earlier loses updates
+
 			w.faultsEnded = !faulty
 			for take := range int64(600) { // the same takes in both runs
 				w.At(w.now+take*3*Millisecond, func() { w.Take(int(take*take%5), Request{Key: int(take % 3), N: 1 + take%4}) })
@@ -71,14 +81,16 @@ func TestFaultsChangeNoTotal(t *testing.T) {
 			for range 10 {
 				w.randomHarmlessFault(w.now + w.between(0, 2*Second))
 			}
-			_ = w.Run(2 * Second)
+			w.advance(2 * Second)
 			if err := w.Converge(6 * Second); err != nil {
 				t.Errorf("faulty %v: %v", faulty, err)
 			}
+
 			for host := range w.nodes {
-				remaining[i] = append(remaining[i], w.Peek(host, firstLimit, firstKey), w.Peek(host, firstLimit, secondKey), w.Peek(host, firstLimit, 2))
+				remaining[i] = append(remaining[i], w.Peek(host, firstLimit, firstKey), w.Peek(host, firstLimit, secondKey), w.Peek(host, firstLimit, thirdKey))
 			}
 		}
+
 		for i, want := range remaining[0] {
 			if got := remaining[1][i]; got != want {
 				t.Errorf("seed %d: got %d left of key %d on node %d, want %d", seed, got, i%3, i/3, want)

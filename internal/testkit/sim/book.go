@@ -27,8 +27,8 @@ type key struct {
 	changed     bool                  // some node has changed its limit
 	resets      []logPosition         // made through an engine
 
-	reference central // a bucket that decides every request itself, except those of TakeAll
-	granted   int64   // events that it has allowed
+	reference      central // a bucket that decides every request itself, except those of TakeAll
+	centralAllowed int64   // events that it has allowed
 
 	history history
 }

@@ -12,7 +12,7 @@ import (
 func reachableCluster(seed uint64, nodes int, delay int64, l Limit) *World {
 	w := New(Options{Seed: seed, Nodes: nodes, Limits: []Limit{l}, Net: Net{Delay: delay}, CheckFullBound: true})
 	w.DiscoverAll(Millisecond)
-	_ = w.Run(2 * Second)
+	w.advance(2 * Second)
 	return w
 }
 
@@ -28,6 +28,8 @@ func randomCluster(seed uint64) (*World, Load) {
 		l.Algorithm = Algorithm(w.rand.IntN(5))
 		l.Events = max(l.Events, l.Burst)
 	}
+
+	// The traffic is 0.5 to 5.5 times the limit, in unequal shares per node.
 	load := Load{PerSecond: min(5000, max(1, l.rate(Second)*(0.5+5*w.rand.Float64())))}
 	nodes := 2 + w.rand.IntN(7)
 	if w.chance(0.3) {
@@ -49,7 +51,7 @@ func runBoundSeed(seed uint64) (*World, error) {
 	w.Drive(load, 2*Second)
 	w.After(w.between(0, Second), func() { w.Burst(firstLimit, firstKey, int(w.opts.Limits[0].capacity())) })
 	if err := w.Run(2 * Second); err != nil {
-		return w, fmt.Errorf("%d nodes, τ %d µs, %+v: %w", w.opts.Nodes, w.opts.Net.Delay/Microsecond, load, err)
+		return w, fmt.Errorf("%d nodes, delay %d µs, %+v: %w", w.opts.Nodes, w.opts.Net.Delay/Microsecond, load, err)
 	}
 	return w, nil
 }
@@ -72,7 +74,7 @@ func TestBound(t *testing.T) {
 		w := checkBoundSeed(t, seed)
 		sum.Add(&w.Stats)
 	}
-	t.Logf("largest excess ÷ bound %.2f", sum.Nearest)
+	t.Logf("largest overshoot ÷ bound %.2f", sum.Nearest)
 	if ranAllSeeds(t) && sum.Nearest < 0.9 {
 		t.Errorf("the largest overshoot is %.2f of the bound, want at least 0.9", sum.Nearest)
 	}
@@ -82,13 +84,18 @@ func TestBound(t *testing.T) {
 // same instant.
 func TestBoundIsReached(t *testing.T) {
 	for _, delay := range []int64{Millisecond, 20 * Millisecond} {
-		w := reachableCluster(1, 5, delay, Limit{Name: "api", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 1})
-		w.After(8*Millisecond, func() { w.Burst(firstLimit, firstKey, 8) }) // 92 remain, so a node flushes at 9 unsent events
+		const seed, nodes = 1, 5
+		w := reachableCluster(seed, nodes, delay, Limit{Name: "api", Events: 100, Per: hour, Burst: 100, Keys: 1})
+
+		// A node flushes at once when its unsent events reach remaining / (2 × nodes), here 92 / 10 = 9.
+		const mostUnsent = 8
+		w.After(8*Millisecond, func() { w.Burst(firstLimit, firstKey, mostUnsent) })
 		w.After(40*Millisecond, func() { w.Burst(firstLimit, firstKey, 100) })
 		if err := w.Run(50 * Millisecond); err != nil {
 			t.Error(err)
 		}
-		t.Logf("τ %d ms: excess %.1f, bound %d", delay/Millisecond, w.Stats.Excess, w.Stats.Bound)
+
+		t.Logf("delay %d ms: overshoot %.1f, bound %d", delay/Millisecond, w.Stats.Excess, w.Stats.Bound)
 		if w.Stats.Nearest < 0.99 {
 			t.Errorf("got %.3f of the bound, want all of it", w.Stats.Nearest)
 		}
@@ -103,7 +110,8 @@ func TestUrgentUpdateWaitsOneBatchInterval(t *testing.T) {
 		"90 % on one": {PerSecond: 2000, Nodes: []float64{36, 1, 1, 1, 1}},
 		"on and off":  {PerSecond: 5000, On: Second, Off: Second},
 	} {
-		w := reachableCluster(7, 5, Millisecond, perSecond(1000, 1000))
+		const seed, nodes, delay = 7, 5, Millisecond
+		w := reachableCluster(seed, nodes, delay, perSecond(1000, 1000))
 		w.Drive(load, 3*Second)
 		if err := w.Run(3 * Second); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -116,7 +124,8 @@ func TestUrgentUpdateWaitsOneBatchInterval(t *testing.T) {
 func TestUrgentUpdateOverSlowLink(t *testing.T) {
 	for _, nodes := range []int{2, 4} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
-			w := reachableCluster(2, nodes, 60*Millisecond, perSecond(1000, 1000))
+			const seed, delay = 2, 60 * Millisecond
+			w := reachableCluster(seed, nodes, delay, perSecond(1000, 1000))
 			w.Drive(Load{PerSecond: 3000}, 3*Second)
 			if err := w.Run(3 * Second); err != nil {
 				t.Error(err)

@@ -6,9 +6,9 @@ import (
 	"github.com/stint-go/stint/gossip"
 )
 
-// rules are the limits from which a seed chooses. Each algorithm has short periods, which a run
+// sampleLimits are the limits from which a seed chooses. Each algorithm has short periods, which a run
 // crosses many times, or long ones.
-var rules = []Limit{
+var sampleLimits = []Limit{
 	{Name: "hourly", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 4},
 	{Name: "api", Events: 200, Per: Second, Burst: 200, Keys: 3},
 	{Name: "single", Events: 1, Per: 30 * Second, Burst: 1, Keys: 3},
@@ -33,8 +33,8 @@ var rules = []Limit{
 func Chaos(seed uint64) Options {
 	o := Options{Seed: seed, Nodes: 5}
 	w := New(Options{Seed: seed, Nodes: 1}) // only for its random source
-	for _, i := range w.rand.Perm(len(rules))[:6] {
-		o.Limits = append(o.Limits, rules[i])
+	for _, i := range w.rand.Perm(len(sampleLimits))[:6] {
+		o.Limits = append(o.Limits, sampleLimits[i])
 	}
 	o.Net = Net{
 		Delay: w.between(50*Microsecond, 20*Millisecond), Jitter: w.between(0, 30*Millisecond),
@@ -77,8 +77,8 @@ func Chaos(seed uint64) Options {
 		}
 		if o.LongPartition = forgetful && !small && w.chance(0.5); o.LongPartition {
 			o.Ledger.MaxMemory = 10 * Second
-			if !slices.ContainsFunc(o.Limits, func(l Limit) bool { return l.Name == rules[4].Name }) {
-				o.Limits[5] = rules[4]
+			if !slices.ContainsFunc(o.Limits, func(l Limit) bool { return l.Name == sampleLimits[4].Name }) {
+				o.Limits[5] = sampleLimits[4]
 			}
 		}
 	}

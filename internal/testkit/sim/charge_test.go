@@ -11,16 +11,18 @@ import (
 func TestConcurrentChargesAgree(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := threeNodes(l)
-		w.Charge(0, Request{Key: 0, N: 5000})
-		w.Charge(1, Request{Key: 0, N: 20})
-		w.Take(2, Request{Key: 0, N: 3})
-		w.Hold(2, Request{Key: 0, N: 4}, 60*Second)
+		w.Charge(node0, Request{Key: firstKey, N: 5000})
+		w.Charge(node1, Request{Key: firstKey, N: 20})
+		w.Take(node2, Request{Key: firstKey, N: 3})
+		w.Hold(node2, Request{Key: firstKey, N: 4}, 60*Second)
 		if err := w.Run(Second); err != nil {
 			t.Fatal(err)
 		}
+
+		const want = 5000 + 20 + 3 + 4
 		for _, n := range w.nodes {
-			if used, _ := n.table.Used(n.limits[0], n.limits[0].Hash(w.key(0, 0).name), n.now()); used != 5027 {
-				t.Errorf("algorithm %v: %v counts %d, want 5027", l.Algorithm, n, used)
+			if used, _ := n.table.Used(n.limits[0], n.limits[0].Hash(w.key(firstLimit, firstKey).name), n.now()); used != want {
+				t.Errorf("algorithm %v: %v counts %d, want %d", l.Algorithm, n, used, want)
 			}
 		}
 	}
@@ -30,14 +32,17 @@ func TestConcurrentChargesAgree(t *testing.T) {
 func TestChargesUnderFaults(t *testing.T) {
 	for seed := range seeds(t, testkit.Size(2, 10, 100)) {
 		o := Chaos(seed)
-		o.Ledger.KeepSettled = 1
+		o.Ledger.KeepSettled = 1                                                    // nodes forget settled holds as early as they can
 		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.LongPartition = 0, 0, false // the oracle never forgets an open hold
 		o.Limits[0] = Limit{Name: "refilling", Events: 100, Per: Second, Burst: 50, Keys: 2, AllOperations: true}
-		o.Limits[1] = Limit{Name: "lasting", Events: 200, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, AllOperations: true}
+		o.Limits[1] = Limit{Name: "lasting", Events: 200, Per: hour, Keys: 2, Algorithm: FixedWindow, AllOperations: true}
 		w := New(o)
+
+		// The charges cycle through the nodes, limits and keys, and tend to grow.
 		for i := range 30 {
 			w.After(int64(i)*80*Millisecond, func() { w.Charge(i%o.Nodes, Request{Limit: i % 2, Key: i / 2 % 2, N: w.between(1, int64(1+i*i))}) })
 		}
+
 		err := w.RunWithFaults(3 * Second)
 		if err == nil {
 			err = w.Converge(10 * Second)

@@ -7,7 +7,7 @@ import (
 
 // clock.when inverts clock.read: it returns the first virtual time at which the clock shows a reading, for
 // any offset and drift.
-func TestClock(t *testing.T) {
+func TestClockWhenInvertsRead(t *testing.T) {
 	for _, c := range []clock{
 		{offset: 0, ppb: 0},
 		{offset: 5, ppb: 500_000},

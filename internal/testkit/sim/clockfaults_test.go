@@ -12,8 +12,10 @@ import (
 const (
 	clockRounds = 3  // clock faults per seed
 	clockBudget = 10 // the events that each limit allows per period
-	minute      = 60 * Second
 )
+
+// The indexes of runClockSeed's limits: an hourly or daily one, and one per second.
+const longLimit, shortLimit = 0, 1
 
 // wallSteps are a few seconds or multiples of 20 minutes. Runs start five minutes past the
 // hour, so neither a clock nor the mean of two comes near the end of an hour.
@@ -23,27 +25,32 @@ var wallSteps = []int64{3 * Second, 11 * Second, 20 * minute, 60 * minute, 120 *
 // Its oracle trusts no node's clock: a run lasts seconds, so an hourly or daily budget that was
 // used up must stay used up on every node.
 func runClockSeed(seed uint64, trace io.Writer) error {
+	// Successive seeds cover every combination of five algorithms, four cluster sizes and two periods.
 	long := Limit{Name: "long", Events: clockBudget, Burst: clockBudget, Keys: 2 * clockRounds, Algorithm: Algorithm(seed % 5)}
 	long.Per = []int64{60 * minute, 1440 * minute}[seed/20%2]
 	short := long
 	short.Name, short.Per = "short", Second
+	const midnight = 1_700_006_400 * Second
 	w := New(Options{Seed: seed, Nodes: 1 + int(seed/5%4), Limits: []Limit{long, short}, Trace: trace,
-		Joins: true, FirstNodeReady: true, Epoch: 1_700_006_400*Second + 65*minute})
+		Joins: true, FirstNodeReady: true, Epoch: midnight + 65*minute})
 	w.DiscoverAll(Millisecond)
-	_ = w.Run(3 * Second) // a World keeps its first error
+	w.advance(3 * Second)
+
 	for round := range clockRounds {
 		host := w.rand.IntN(len(w.nodes))
-		w.exhaust(host, firstLimit, 2*round)
-		fault := w.injectClockFault(host, 2*round)
-		w.exhaust(host, firstLimit, 2*round+1) // before the clocks agree again
-		w.checkPerSecondLimit(fault, host, 2*round+1)
+		keyBefore, keyAfter := 2*round, 2*round+1 // fresh keys, to use up before and after the fault
+		w.exhaust(host, longLimit, keyBefore)
+		fault := w.injectClockFault(host, keyBefore)
+		w.exhaust(host, longLimit, keyAfter) // before the clocks agree again
+		w.checkPerSecondLimit(fault, host, keyAfter)
+
 		for range 8 {
-			for k := range 2*round + 2 {
+			for k := range keyAfter + 1 {
 				for _, n := range w.nodes {
-					w.checkExhausted(fault, n, 0, k)
+					w.checkExhausted(fault, n, longLimit, k)
 				}
 			}
-			_ = w.Run(300 * Millisecond)
+			w.advance(300 * Millisecond)
 		}
 	}
 	return w.err
@@ -54,7 +61,7 @@ func (w *World) exhaust(host, limit, k int) {
 	if !w.Take(host, Request{Limit: limit, Key: k, N: clockBudget}) {
 		w.failf("n%d denies fresh key %d", host, k)
 	}
-	_ = w.Run(20 * Millisecond)
+	w.advance(20 * Millisecond)
 }
 
 // checkExhausted checks that key k is used up on n. It tolerates one remaining event, which a sliding window
@@ -70,14 +77,14 @@ func (w *World) checkExhausted(fault string, n *Node, limit, k int) {
 // middle of a window both with and without that jump.
 func (w *World) checkPerSecondLimit(fault string, host, k int) {
 	midWindow := func(at int64) bool { return at%Second > 400*Millisecond && at%Second < 700*Millisecond }
-	var offsets []int64
+	var offsets []int64 // each node's cluster time minus its monotonic time, before any jump
 	for _, n := range w.nodes {
 		offsets = append(offsets, n.table.Wall(0))
 	}
-	w.exhaust(host, 1, k)
+	w.exhaust(host, shortLimit, k)
 	for i, n := range w.nodes {
-		if !w.opts.Limits[1].windows() || midWindow(n.clusterTime()) && midWindow(n.now()+offsets[i]) {
-			w.checkExhausted(fault, n, 1, k)
+		if !w.opts.Limits[shortLimit].windows() || midWindow(n.clusterTime()) && midWindow(n.now()+offsets[i]) {
+			w.checkExhausted(fault, n, shortLimit, k)
 		}
 	}
 }
@@ -88,19 +95,20 @@ func (w *World) injectClockFault(host, k int) string {
 	if w.chance(0.5) {
 		by = -by
 	}
+
 	switch w.rand.IntN(6) {
 	case 0: // a caller stalls after reading the clock
-		w.exhaust(host, 1, k)
-		n.resumeStalled(w.key(1, k), max(by, -by))
+		w.exhaust(host, shortLimit, k)
+		n.resumeStalled(w.key(shortLimit, k), max(by, -by))
 		return "a stall"
 	case 1: // the node is suspended
 		d := w.between(Second/2, 4*Second)
 		n.suspend(d)
 		if w.chance(0.3) { // a paused virtual machine: only a round trip reveals it
 			w.SetWall(host, -d)
-			_ = w.Run(2500 * Millisecond)
+			w.advance(2500 * Millisecond)
 		}
-		_ = w.Run(d + w.between(0, 200*Millisecond))
+		w.advance(d + w.between(0, 200*Millisecond))
 		w.awaitSessions()
 		return fmt.Sprintf("n%d was suspended for %d ms", host, d/Millisecond)
 	case 2: // the node restarts with a wrong clock
@@ -111,11 +119,11 @@ func (w *World) injectClockFault(host, k int) string {
 			n.saveAtOnce()
 		}
 		n.depart()
-		_ = w.Run(Second)
+		w.advance(Second)
 		w.SetWall(host, by)
 		w.nodes[host] = w.startNode(host, -w.now, w.files[host])
 		w.DiscoverAll(Millisecond)
-		_ = w.Run(10 * Millisecond)
+		w.advance(10 * Millisecond)
 		w.awaitSessions()
 		return fmt.Sprintf("n%d restarted with its clock set by %d s", host, by/Second)
 	case 3: // all wall clocks jump
@@ -125,13 +133,13 @@ func (w *World) injectClockFault(host, k int) string {
 	default: // one wall clock jumps
 		w.SetWall(host, by)
 	}
-	_ = w.Run(w.between(0, 1500*Millisecond))
+	w.advance(w.between(0, 1500*Millisecond))
 	return fmt.Sprintf("a step of %d s", by/Second)
 }
 
 // awaitSessions runs until every node is ready and connected.
 func (w *World) awaitSessions() {
-	for end := w.now + minute; w.err == nil && !w.settled(); _ = w.Run(10 * Millisecond) {
+	for end := w.now + minute; w.err == nil && !w.replicated(); w.advance(10 * Millisecond) {
 		if w.now > end {
 			w.failf("%s", w.pendingWork())
 		}
@@ -167,15 +175,18 @@ func TestUsageBeforeJoiningWithWrongClock(t *testing.T) {
 			w := New(Options{Seed: 1, Nodes: 3, Ledger: gossip.Config{Settle: 20 * Millisecond},
 				Limits: []Limit{l}, Joins: true, FirstNodeReady: true, Skews: []int64{0, 0, by}})
 			w.DiscoverAll(Millisecond)
+
+			// Node 2 uses up one key per millisecond for as long as it is joining.
 			keys := 0
 			for ; w.nodes[2].engine.Joining() && keys < l.Keys; keys++ {
-				w.Take(2, Request{Key: keys, N: clockBudget})
-				_ = w.Run(Millisecond)
+				w.Take(node2, Request{Key: keys, N: clockBudget})
+				w.advance(Millisecond)
 			}
-			_ = w.Run(5 * Second)
+			w.advance(5 * Second)
+
 			for _, n := range w.nodes {
 				for k := range keys {
-					w.checkExhausted("joining", n, 0, k)
+					w.checkExhausted("joining", n, firstLimit, k)
 				}
 			}
 			if w.err != nil {

@@ -34,7 +34,7 @@
 //   - All nodes converge on the newest surviving version of each hold and ban, and apply it. A
 //     hold counts as its settled amount, or as zero after expiry (holds.go, records.go). A
 //     refund never overfills a key (refunds.go).
-//   - A clock jump creates no capacity unless it is tiny for the window (walls.go), and changing
+//   - A clock jump creates no capacity unless it is tiny for the window (wallclock.go), and changing
 //     a limit preserves usage (change.go).
 //
 // Each seed also runs a cluster of one to four nodes with stalled callers, clock steps, suspends

@@ -6,32 +6,40 @@ import "testing"
 // declares the new one dead. It must not treat the old one as the successor, which would free the
 // new one's cursor and lose log records.
 func TestFalseFailureReportAfterRestartLosesNothing(t *testing.T) {
-	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{{Name: "a", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 1}}})
+	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{{Name: "a", Events: 100, Per: hour, Burst: 100, Keys: 1}}})
 	w.DiscoverAll(Millisecond)
 	takeOne := func() {
-		w.Take(0, Request{Key: 0, N: 1})
-		_ = w.Run(500 * Millisecond)
+		w.Take(node0, Request{Key: firstKey, N: 1})
+		w.advance(500 * Millisecond)
 	}
 	takeOne()
-	a, old := w.nodes[0], w.nodes[1]
+
+	// Node 1 restarts, and node 0 still counts its old incarnation as alive.
+	origin, old := w.nodes[0], w.nodes[1]
 	old.gone = true
 	w.dead = append(w.dead, old)
-	restarted := w.startNode(1, -w.now, nil)
+	restarted := w.startNode(node1, -w.now, nil)
 	w.nodes[1] = restarted
-	a.breakLink(a.links[old.id], Second)
-	a.meet(restarted)
-	restarted.meet(a)
+	origin.breakLink(origin.links[old.id], Second)
+	origin.discover(restarted)
+	restarted.discover(origin)
 	takeOne()
-	a.down(restarted)
+
+	// Node 0 wrongly declares the new incarnation dead, and discovers it again.
+	origin.down(restarted)
 	takeOne()
-	a.meet(restarted)
+	origin.discover(restarted)
 	takeOne()
-	a.down(old)
+
+	// Only now does it detect the death of the old one.
+	origin.down(old)
 	takeOne()
 	if err := w.Converge(Second); err != nil {
 		t.Error(err)
 	}
-	if got, want := restarted.book.applied[0], a.book.allowed[0]-1; got < want {
+
+	const takesBeforeRestart = 1
+	if got, want := restarted.book.applied[firstKey], origin.book.allowed[firstKey]-takesBeforeRestart; got < want {
 		t.Errorf("got %d events applied, want at least %d", got, want)
 	}
 }
@@ -41,15 +49,17 @@ func TestFalseFailureReportAfterRestartLosesNothing(t *testing.T) {
 func TestDeltaFromDeadOriginAppliesInFull(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{perSecond(10, 10)}, Net: Net{Delay: 20 * Millisecond}})
 	w.DiscoverAll(Millisecond)
-	_ = w.Run(2 * Second)
+	w.advance(2 * Second)
+
 	w.Burst(firstLimit, firstKey, 10)
-	_ = w.Run(5 * Millisecond)
+	w.advance(5 * Millisecond) // less than the network delay
 	w.nodes[0].down(w.nodes[1])
 	if err := w.Run(100 * Millisecond); err != nil {
 		t.Error(err)
 	}
+
 	n, k := w.nodes[0], w.keys[0]
-	if got := n.book.applied[0]; got != 10 {
+	if got := n.book.applied[firstKey]; got != 10 {
 		t.Fatalf("got %d events applied, want 10", got)
 	}
 	if got := n.table.Stats().Forgiven; got != 0 {

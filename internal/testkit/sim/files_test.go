@@ -4,7 +4,7 @@ import "testing"
 
 // clusterWithStateFiles returns three joined nodes with the limit l, at the start of an hour.
 func clusterWithStateFiles(t *testing.T, l Limit) *World {
-	w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, fillerLimit}, Epoch: 1_699_999_200 * Second, Joins: true, FirstNodeReady: true, SnapshotStepKeys: 1, Files: true})
+	w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l, fillerLimit}, Epoch: startOfHour, Joins: true, FirstNodeReady: true, SnapshotStepKeys: 1, Files: true})
 	w.DiscoverAll(Millisecond)
 	w.runUntilReady(t)
 	return w
@@ -23,24 +23,27 @@ func (w *World) restartFromFile(t *testing.T, host int) {
 func TestStateFileUsageCountsOnce(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := clusterWithStateFiles(t, l)
-		w.Take(0, Request{Key: 0, N: 30})
-		w.Take(2, Request{Key: 0, N: 20})
-		_ = w.Run(300 * Millisecond)
+		w.Take(node0, Request{Key: firstKey, N: 30})
+		w.Take(node2, Request{Key: firstKey, N: 20})
+		w.advance(timeToReplicate)
 		w.nodes[2].saveAtOnce()
-		w.Take(2, Request{Key: 0, N: 4}) // lost in the crash: neither saved nor replicated
-		w.crash(2)
-		w.Take(0, Request{Key: 0, N: 7})
-		_ = w.Run(Second)
-		w.restartFromFile(t, 2)
-		if got := w.Peek(2, firstLimit, firstKey); got != 50 {
+
+		w.Take(node2, Request{Key: firstKey, N: 4}) // lost in the crash: neither saved nor replicated
+		w.crash(node2)
+		w.Take(node0, Request{Key: firstKey, N: 7})
+		w.advance(Second)
+
+		w.restartFromFile(t, node2)
+		if got := w.Peek(node2, firstLimit, firstKey); got != 100-30-20 {
 			t.Errorf("algorithm %d: got %d left with a file, want 50", l.Algorithm, got)
 		}
-		w.Take(2, Request{Key: 0, N: 3})
+
+		w.Take(node2, Request{Key: firstKey, N: 3})
 		w.runUntilReady(t)
-		if got := w.Peek(2, firstLimit, firstKey); got != 40 {
+		if got := w.Peek(node2, firstLimit, firstKey); got != 100-30-20-7-3 {
 			t.Errorf("algorithm %d: got %d left once the node is ready, want 40", l.Algorithm, got)
 		}
-		_ = w.Run(300 * Millisecond)
+		w.advance(timeToReplicate)
 		checkAllRemaining(t, w, "afterwards", 40)
 		w.checkNoLoss(t)
 	}
@@ -50,24 +53,27 @@ func TestStateFileUsageCountsOnce(t *testing.T) {
 func TestAllNodesRestartFromStateFiles(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := clusterWithStateFiles(t, l)
-		w.Take(0, Request{Key: 0, N: 30})
-		_ = w.Run(300 * Millisecond)
+		w.Take(node0, Request{Key: firstKey, N: 30})
+		w.advance(timeToReplicate)
 		for _, n := range w.nodes {
 			n.saveAtOnce()
-			_ = w.Run(10 * Millisecond)
+			w.advance(10 * Millisecond)
 		}
-		w.Take(1, Request{Key: 0, N: 25})
-		_ = w.Run(300 * Millisecond)
+
+		// Only node 1's file gets this take.
+		w.Take(node1, Request{Key: firstKey, N: 25})
+		w.advance(timeToReplicate)
 		w.nodes[1].saveAtOnce()
+
 		for host := range w.nodes {
 			w.crash(host)
 		}
-		_ = w.Run(3 * Second)
+		w.advance(3 * Second)
 		for host := range w.nodes {
 			w.restartFromFile(t, host)
 		}
 		w.runUntilReady(t)
-		checkAllRemaining(t, w, "after all restarted", 45)
+		checkAllRemaining(t, w, "after all restarted", 100-30-25)
 		w.checkNoLoss(t)
 	}
 }
@@ -77,18 +83,20 @@ func TestAllNodesRestartFromStateFiles(t *testing.T) {
 func TestHoldSettledSinceTheFile(t *testing.T) {
 	for _, l := range limitPerAlgorithm(100) {
 		w := clusterWithStateFiles(t, l)
-		h := w.Hold(0, Request{Key: 0, N: 7}, 100*Millisecond)
-		w.takeFillerKeys(1)
-		_ = w.Run(300 * Millisecond)
+		h := w.Hold(node0, Request{Key: firstKey, N: 7}, 100*Millisecond)
+		w.takeFillerKeys(node1)
+		w.advance(timeToReplicate)
 		w.nodes[2].saveAtOnce()
-		w.crash(2)
-		w.Settle(0, h, 5)
-		_ = w.Run(300 * Millisecond)
-		w.Reset(1, firstLimit, firstKey)
-		_ = w.Run(Second)
-		w.restartFromFile(t, 2)
+		w.crash(node2)
+
+		w.Settle(node0, h, 5)
+		w.advance(timeToReplicate)
+		w.Reset(node1, firstLimit, firstKey)
+		w.advance(Second)
+
+		w.restartFromFile(t, node2)
 		w.runUntilReady(t)
-		_ = w.Run(300 * Millisecond)
+		w.advance(timeToReplicate)
 		checkAllRemaining(t, w, "after the reset", 100)
 		w.checkNoLoss(t)
 	}
@@ -99,16 +107,18 @@ func TestHoldSettledSinceTheFile(t *testing.T) {
 func TestStateFileWithDifferentPeriod(t *testing.T) {
 	l := Limit{Name: "a", Events: 20, Per: Second, Keys: 1, Algorithm: SlidingWindow}
 	w := clusterWithStateFiles(t, l)
-	w.Take(2, Request{Key: 0, N: 5})
+	w.Take(node2, Request{Key: firstKey, N: 5})
 	w.nodes[2].saveAtOnce()
+
 	l.Per = 200 * Millisecond
-	w.ChangeAll(0, l)
+	w.ChangeAll(firstLimit, l)
 	for host := range w.nodes { // so that no peer makes the restarted node access its keys
 		w.crash(host)
 	}
-	w.restartFromFile(t, 2)
-	_ = w.Run(500 * Millisecond)
-	w.Peek(2, firstLimit, firstKey)
+
+	w.restartFromFile(t, node2)
+	w.advance(500 * Millisecond)
+	w.Peek(node2, firstLimit, firstKey) // the oracle checks the result
 	if w.err != nil {
 		t.Error(w.err)
 	}

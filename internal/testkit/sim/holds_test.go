@@ -7,7 +7,7 @@ import (
 )
 
 // Every invariant holds with many holds under random faults. One limit is a bucket that refills while they
-// are open, and nodes retire settled holds as early as they can.
+// are open, and nodes retire (forget) settled holds as early as they can.
 func TestHoldsUnderFaults(t *testing.T) {
 	var sum Stats
 	check := func(seed uint64) {
@@ -15,10 +15,12 @@ func TestHoldsUnderFaults(t *testing.T) {
 		o.Ledger.KeepSettled = 1
 		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.LongPartition = 0, 0, false // the oracle never forgets an open hold
 		o.Limits[0] = Limit{Name: "refilling", Events: 10, Per: Second, Burst: 200, Keys: 2, AllOperations: true}
-		o.Limits[1] = Limit{Name: "lasting", Events: 2000, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, AllOperations: true}
+		o.Limits[1] = Limit{Name: "lasting", Events: 2000, Per: hour, Keys: 2, Algorithm: FixedWindow, AllOperations: true}
 		w := New(o)
+
 		for i := range 30 {
-			w.After(int64(i)*40*Millisecond, func() { w.randomHold(i%o.Nodes, i%2, i/2%2) })
+			host, limit, k := i%o.Nodes, i%2, i/2%2
+			w.After(int64(i)*40*Millisecond, func() { w.randomHold(host, limit, k) })
 		}
 		err := w.RunWithFaults(3 * Second)
 		if err == nil {
@@ -29,6 +31,7 @@ func TestHoldsUnderFaults(t *testing.T) {
 		}
 		sum.Add(&w.Stats)
 	}
+
 	for seed := range seeds(t, testkit.Size(2, 2, 600)) {
 		check(seed)
 	}

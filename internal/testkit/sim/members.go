@@ -145,14 +145,14 @@ func (w *World) restart(host int) {
 	w.nodes[host] = n
 	for _, m := range w.nodes {
 		if m != n {
-			w.After(w.between(0, 500*Millisecond), func() { m.meet(n) })
-			w.After(w.between(0, 500*Millisecond), func() { n.meet(m) })
+			w.After(w.between(0, 500*Millisecond), func() { m.discover(n) })
+			w.After(w.between(0, 500*Millisecond), func() { n.discover(m) })
 		}
 	}
 }
 
-// meet calls up unless the peer has stopped.
-func (n *Node) meet(peer *Node) {
+// discover calls up unless the peer has stopped.
+func (n *Node) discover(peer *Node) {
 	if !peer.gone {
 		n.up(peer, n.w.between(Millisecond, 50*Millisecond))
 	}
@@ -177,14 +177,14 @@ func (w *World) heal() {
 		}
 		for _, m := range w.nodes {
 			if m != n {
-				w.After(w.between(0, 50*Millisecond), func() { n.meet(m) })
+				w.After(w.between(0, 50*Millisecond), func() { n.discover(m) })
 			}
 		}
 	}
 }
 
-// settled reports whether all updates have been replicated among the live nodes.
-func (w *World) settled() bool { return w.pendingWork() == "" }
+// replicated reports whether all updates have been replicated among the live nodes.
+func (w *World) replicated() bool { return w.pendingWork() == "" }
 
 func (w *World) pendingWork() string {
 	for _, n := range w.nodes {

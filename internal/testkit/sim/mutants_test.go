@@ -11,6 +11,16 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// The mutants forge frames in msgpack. gossip/README.md lists each frame's fields.
+const (
+	msgpackArray  = 0x90 // the low four bits are its length
+	msgpackNil    = 0xc0
+	msgpackFalse  = 0xc2
+	msgpackUint64 = 0xcf // precedes eight big-endian bytes
+
+	headerFields = 5 // every frame begins with its kind, origin, peer, session and nonce
+)
+
 // Disabling any protocol rule must break an invariant in some seed, which shows that the oracle's checks
 // can fail. Mutants work from outside: they forge frames, or wrap the engine's table.
 func TestMutants(t *testing.T) {
@@ -21,7 +31,7 @@ func TestMutants(t *testing.T) {
 		run  func(uint64, Mutant) error
 		want string // the oracle's error must contain one of these phrases, separated by |
 	}{
-		{"batches apply in order", noCursor, runAllFaults, "missing"},
+		{"batches apply in order", noOrdering, runAllFaults, "missing"},
 		{"a batch applies only once", noDeduplication, runAllFaults, "doubled|which has flushed|missing"},
 		{"only the peer acknowledges a batch", noAcknowledgement, runAllFaults, "lacks log records|lost"},
 		{"bucket: merging deltas respects their times", naiveSum, runBucketsOnly, "a central bucket"},
@@ -46,7 +56,7 @@ func TestMutants(t *testing.T) {
 			for seed := uint64(1); seed <= maxSeeds; seed++ {
 				if err := m.run(seed, m.make()); err != nil {
 					verdict, _, _ := strings.Cut(err.Error(), "\n") // without the key's operations
-					t.Logf("seed %d of at maxSeeds %d: %s", seed, maxSeeds, verdict)
+					t.Logf("seed %d of at most %d: %s", seed, maxSeeds, verdict)
 					if !containsAny(verdict, m.want) {
 						t.Errorf("got the error %q, want one of %q in it", verdict, m.want)
 					}
@@ -80,9 +90,10 @@ func runLossy(seed uint64, m Mutant) error { return runAllFaults(8*seed, m) }
 // runBucketsOnly injects faults with only bucket limits, and no refunds.
 func runBucketsOnly(seed uint64, m Mutant) error {
 	o := Chaos(seed)
-	o.Mutant, o.Limits, o.DriftPPM, o.Joins, o.Files = m, rules[:5], 0, false, false
+	o.Mutant, o.Limits, o.DriftPPM, o.Joins, o.Files = m, sampleLimits[:5], 0, false, false
 	w := New(o)
 	w.DiscoverAll(100 * Millisecond)
+
 	l := w.randomLoad()
 	l.NonTakeShare = 0
 	w.Drive(l, 2*Second)
@@ -90,9 +101,10 @@ func runBucketsOnly(seed uint64, m Mutant) error {
 		w.randomFault(w.between(0, 2*Second))
 	}
 	for to := 1; to < o.Nodes; to++ { // n0's deltas are merged for a while
-		w.At(300*Millisecond, func() { w.partition(0, to, framesAreLost) })
-		w.At(1600*Millisecond, func() { w.healPartition(0, to) })
+		w.At(300*Millisecond, func() { w.partition(node0, to, framesAreLost) })
+		w.At(1600*Millisecond, func() { w.healPartition(node0, to) })
 	}
+
 	if err := w.Run(2 * Second); err != nil {
 		return err
 	}
@@ -136,14 +148,14 @@ func forgeBatches(match func(applied uint64, f frame) bool) Mutant {
 			}
 			w := latest[pair{f.origin, f.peer}]
 			f.session, f.nonce = w.session, w.nonce
-			f.fields[0], f.fields[1] = applied, max(f.to(), applied+1)
-			return forge(f, 5+f.count+1)
+			f.fields[0], f.fields[1] = applied, max(f.to(), applied+1) // from and to
+			return forge(f, headerFields+f.count+1)                    // the last field is the body
 		},
 	}
 }
 
-// noCursor applies a batch although earlier log records are missing.
-func noCursor() Mutant {
+// noOrdering applies a batch although earlier log records are missing.
+func noOrdering() Mutant {
 	return forgeBatches(func(applied uint64, f frame) bool { return f.from() > applied })
 }
 
@@ -159,12 +171,15 @@ func noAcknowledgement() Mutant {
 		if f.kind != batch {
 			return
 		}
-		echo := forge(frame{kind: f.fields[4]}, 0)[1:10]
-		response := frame{kind: ack, origin: f.origin, peer: f.peer, session: f.session, nonce: f.nonce, count: 2, rest: append(append([]byte{0xc2}, echo...), 0xc0)}
+
+		// An ACK's fields are number, parts, gap, echo and wall. It echoes the batch's send time.
+		sentAt := f.fields[4]
+		echo := forge(frame{kind: sentAt}, 0)[1:10] // sentAt in msgpack
+		response := frame{kind: ack, origin: f.origin, peer: f.peer, session: f.session, nonce: f.nonce, count: 2, rest: append(append([]byte{msgpackFalse}, echo...), msgpackNil)}
 		response.fields[0] = f.to()
 		w.After(0, func() {
 			if !from.gone {
-				from.receive(to, forge(response, 10))
+				from.receive(to, forge(response, headerFields+5))
 			}
 		})
 	}}

@@ -128,7 +128,7 @@ func (w *ownerWorld) join(contact *Node) {
 	}
 	n := w.startNode(host, w.between(0, Second)-w.now, nil)
 	w.nodes[host], w.origins = n, append(w.origins, n)
-	contact.meet(n)
+	contact.discover(n)
 	contactOnly := w.slowMembership && w.faults == graceful && !contact.engine.Joining() && !contact.released()
 	var soonest int64
 	if contactOnly {
@@ -146,10 +146,10 @@ func (w *ownerWorld) join(contact *Node) {
 			continue
 		}
 		if m == contact || contact.knows[m.id] && !contactOnly {
-			n.meet(m)
+			n.discover(m)
 		}
-		w.After(w.between(soonest, soonest+w.spread), func() { m.meet(n) })
-		w.After(w.between(soonest, soonest+w.spread), func() { n.meet(m) })
+		w.After(w.between(soonest, soonest+w.spread), func() { m.discover(n) })
+		w.After(w.between(soonest, soonest+w.spread), func() { n.discover(m) })
 	}
 }
 
@@ -180,12 +180,12 @@ func (w *ownerWorld) disturb() {
 		}
 	case kind < 13:
 		n.down(m)
-		w.endFault(lasts, func() { n.meet(m) })
+		w.endFault(lasts, func() { n.discover(m) })
 	case kind < 14:
 		w.partition(n.host, m.host, w.chance(0.5))
 		w.endFault(lasts, func() { w.healPartition(n.host, m.host) })
 	default:
-		w.sever(max(n.host, m.host))
+		w.splitAt(max(n.host, m.host))
 		w.endFault(max(lasts, 301*Millisecond), w.reconnect) // after the last failure report
 	}
 }
@@ -201,7 +201,7 @@ func (w *ownerWorld) reconnect() {
 		for _, m := range w.nodes {
 			if m != n {
 				w.healPartition(n.host, m.host)
-				w.After(w.between(0, 100*Millisecond), func() { n.meet(m) })
+				w.After(w.between(0, 100*Millisecond), func() { n.discover(m) })
 			}
 		}
 	}
@@ -215,7 +215,7 @@ func (w *ownerWorld) split() {
 		return
 	}
 	i := 1 + w.rand.IntN(len(live)-1)
-	w.sever(live[i].host)
+	w.splitAt(live[i].host)
 	for _, side := range [][]*Node{live[:i], live[i:]} {
 		w.awaitOwners(side)
 	}

@@ -34,6 +34,7 @@ func TestOwnerSeeds(t *testing.T) {
 		seen["crashes"] += len(w.crashed)
 		seen["log overflows"] += w.Stats.Reached[Full]
 	}
+
 	t.Log(seen)
 	for what, n := range seen {
 		if n == 0 && ranAllSeeds(t) {
@@ -55,7 +56,7 @@ func TestOwnerMutants(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for i := range uint64(300) {
-				seed := (i+1)*uint64(faultLevels) + uint64(graceful)
+				seed := (i+1)*uint64(faultLevels) + uint64(graceful) // seed % faultLevels selects the kinds of faults
 				err := newOwnerWorld(Options{Seed: seed, Mutant: Mutant{Skip: rule}}).run()
 				if errors.Is(err, errTwoOwners) || errors.Is(err, errWrongCount) {
 					t.Log(err)

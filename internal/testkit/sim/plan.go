@@ -36,7 +36,7 @@ func (w *World) RunWithFaults(last int64) error {
 		w.donorDies(w.rand.IntN(len(w.nodes)), w.between(0, last))
 	}
 	if w.opts.LongPartition {
-		w.At(last, func() { w.sever(2); w.Drive(l, 2*last) })
+		w.At(last, func() { w.splitAt(2); w.Drive(l, 2*last) })
 		last *= 3
 	}
 	return w.Run(last)
@@ -115,7 +115,7 @@ func (w *World) fault(at int64, kind int) {
 			w.After(lasts, func() { w.healPartition(a, b); w.healPartition(b, a) })
 		case 6, 7, 8:
 			n.down(m)
-			w.After(lasts, func() { n.meet(m) })
+			w.After(lasts, func() { n.discover(m) })
 		case 9:
 			n.stall(lasts / 4)
 		case 10:
@@ -160,8 +160,8 @@ func (w *World) duringTransfer(host int, happen func(*Node)) {
 	}
 }
 
-// sever partitions the given number of hosts from the rest. Each side declares the other dead.
-func (w *World) sever(hosts int) {
+// splitAt partitions the hosts below the given index from the rest. Each side declares the other dead.
+func (w *World) splitAt(hosts int) {
 	for a, n := range w.nodes {
 		for b, m := range w.nodes {
 			if (a < hosts) != (b < hosts) {

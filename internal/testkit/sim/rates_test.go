@@ -22,11 +22,6 @@ type rateCase struct {
 	wantAt1ms, wantAt20ms, tolerance float64 // allowed events, relative to a central bucket
 }
 
-// perSecond is a limit with one key.
-func perSecond(events, burst int64) Limit {
-	return Limit{Name: "api", Events: events, Per: Second, Burst: burst, Keys: 1}
-}
-
 // In the names, b1000 is a burst of 1000, and 2× is traffic at twice the limit.
 var rateCases = []rateCase{
 	{
@@ -73,9 +68,9 @@ var rateCases = []rateCase{
 func TestRates(t *testing.T) {
 	testkit.Long(t)
 	var table strings.Builder
-	fmt.Fprintf(&table, "\n%-32s %28s %28s\n", "", "τ = 1 ms", "τ = 20 ms")
+	fmt.Fprintf(&table, "\n%-32s %28s %28s\n", "", "delay 1 ms", "delay 20 ms")
 	for _, r := range rateCases {
-		if testkit.Size(true, false, false) {
+		if testkit.Size(true, false, false) { // the quick size
 			r.duration = max(r.duration/10, min(r.duration, Second))
 			r.tolerance = max(r.tolerance, 0.1)
 		}
@@ -84,15 +79,17 @@ func TestRates(t *testing.T) {
 			delay int64
 			want  float64
 		}{{Millisecond, r.wantAt1ms}, {20 * Millisecond, r.wantAt20ms}} {
-			w, err := r.run(7, c.delay, Mutant{})
+			const seed = 7
+			w, err := r.run(seed, c.delay, Mutant{})
 			if err != nil {
-				t.Errorf("%s, τ %d ms: %v", r.name, c.delay/Millisecond, err)
+				t.Errorf("%s, delay %d ms: %v", r.name, c.delay/Millisecond, err)
 			}
+
 			k := w.keys[0]
-			got := float64(k.total) / float64(k.granted)
+			got := float64(k.total) / float64(k.centralAllowed)
 			fmt.Fprintf(&table, "   %6.3f excess %4.0f of %4d", got, w.Stats.Excess, w.Stats.Bound)
 			if got < c.want-r.tolerance || got > c.want+r.tolerance {
-				t.Errorf("%s, τ %d ms: got %.3f of a central bucket, want %.3f ± %.3f", r.name, c.delay/Millisecond, got, c.want, r.tolerance)
+				t.Errorf("%s, delay %d ms: got %.3f of a central bucket, want %.3f ± %.3f", r.name, c.delay/Millisecond, got, c.want, r.tolerance)
 			}
 		}
 		table.WriteByte('\n')
@@ -107,6 +104,7 @@ func (r rateCase) run(seed uint64, delay int64, mutant Mutant) (*World, error) {
 	if err := w.Run(2 * Second); err != nil {
 		return w, err
 	}
+
 	began := w.now
 	if r.burst > 0 {
 		w.Burst(firstLimit, firstKey, r.burst)

@@ -13,8 +13,8 @@ import (
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-// A Crowd is how [Scale] loads a cluster: Demand times what a limit of Rate a second and a
-// burst of as many admits, asked of each of Keys keys, at nodes chosen at random.
+// A Crowd is the workload of [Scale]. The limit is Rate events per second, with a burst of Rate.
+// Each of Keys keys gets Demand times that rate, at random nodes.
 type Crowd struct {
 	Nodes  int
 	Keys   int
@@ -25,26 +25,26 @@ type Crowd struct {
 	Seed   uint64
 }
 
-// Growth is what a crowd showed, beside what the model says. Rates are per second of virtual
+// Growth holds the results of [Scale], and the model's predictions. Rates are per second of virtual
 // time and node, in the mean over all nodes.
 type Growth struct {
 	Batches, Frames, Bytes float64 // sent: batches, frames of all kinds, and their bytes
 	CPU                    float64 // seconds of this process, takes included, sockets not
 	Heap                   float64 // bytes of memory in use for a node
 	Lag                    int64   // ns, replication lag plus a round trip: the mean over all pairs
-	Excess                 int64   // events admitted beyond burst and rate over any interval: the worst key
-	Admitted               float64 // a share of what one central bucket admits of the same takes
+	Excess                 int64   // events allowed beyond burst and rate over any interval: the worst key
+	Admitted               float64 // a share of what one central bucket allows of the same takes
 	Settled                int64   // ns from the last take until all had acknowledged all
 
 	ModelBatches, ModelBytes, ModelExcess float64
 }
 
-// Scale runs a crowd of real engines, tables and ledgers in virtual time, with no oracle: for
-// sizes that the worlds of this package are too thorough for. It fails if not all is heard.
+// Scale runs real engines, tables and logs in virtual time. It has no oracle, so it can run clusters
+// that are too large for a [World]. It fails if some update is never replicated.
 func Scale(c Crowd) (Growth, error) {
 	before := heapInUse()
 	f := newField(c)
-	if err := f.meet(); err != nil {
+	if err := f.connectAll(); err != nil {
 		return Growth{}, err
 	}
 	g := f.load()
@@ -62,7 +62,7 @@ func Scale(c Crowd) (Growth, error) {
 	return g, nil
 }
 
-// heapInUse is what lives.
+// heapInUse returns the size of the live heap.
 func heapInUse() int64 {
 	var m runtime.MemStats
 	runtime.GC()
@@ -139,8 +139,8 @@ func (f *field) member(id uint64) *member {
 	return m
 }
 
-// meet brings every pair into session.
-func (f *field) meet() error {
+// connectAll establishes a session between every pair of nodes.
+func (f *field) connectAll() error {
 	for i, m := range f.nodes {
 		for j := range f.nodes {
 			if i != j {

@@ -10,10 +10,12 @@ import (
 // sends about as much as the model predicts.
 func TestScale(t *testing.T) {
 	for _, nodes := range []int{2, 7} {
+		// Each key has a limit of 100 per second, and gets twice that.
 		result, err := Scale(Crowd{Nodes: nodes, Keys: 20, Rate: 100, Demand: 2, Delay: Millisecond, Lasts: 3 * Second, Seed: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		t.Logf("%d nodes: %+v", nodes, result)
 		if result.Admitted < 0.97 || result.Admitted > 1.05 {
 			t.Errorf("%d nodes allowed %.3f of what a central bucket does, want 0.97 to 1.05", nodes, result.Admitted)

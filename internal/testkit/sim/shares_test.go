@@ -8,9 +8,6 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// The central bucket is the reference: a single token bucket that receives the requests of all nodes. A key's
-// granted is the events that this bucket has allowed, and its total is those that the cluster has.
-
 // runOverload offers a limit five times its rate for 20 s. It returns the events that each node allows.
 // With even, requests arrive at equal intervals and round-robin, instead of at random.
 func runOverload(o Options, even bool, prepare func(*World)) (*World, []int64, error) {
@@ -20,12 +17,14 @@ func runOverload(o Options, even bool, prepare func(*World)) (*World, []int64, e
 	if err := w.Run(2 * Second); err != nil {
 		return w, nil, err
 	}
+
 	prepare(w)
 	w.Drive(Load{PerSecond: 5 * float64(o.Limits[0].Events), Even: even}, 20*Second)
 	err := w.Run(20 * Second)
+
 	var allowed []int64
 	for _, n := range w.nodes {
-		allowed = append(allowed, n.book.allowed[0])
+		allowed = append(allowed, n.book.allowed[firstKey])
 	}
 	return w, allowed, err
 }
@@ -36,8 +35,8 @@ func checkShares(t *testing.T, w *World, allowed []int64, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	worst := float64(slices.Min(allowed)) * float64(len(allowed)) / float64(w.keys[0].granted) // 1 is an equal share
-	t.Logf("worst share %.2f; total %d, central %d", worst, w.keys[0].total, w.keys[0].granted)
+	worst := float64(slices.Min(allowed)) * float64(len(allowed)) / float64(w.keys[0].centralAllowed) // 1 is an equal share
+	t.Logf("worst share %.2f; total %d, central %d", worst, w.keys[0].total, w.keys[0].centralAllowed)
 	if worst < 0.5 {
 		t.Errorf("the nodes allowed %v, want each to have at least half of an equal share", allowed)
 	}
@@ -45,7 +44,7 @@ func checkShares(t *testing.T, w *World, allowed []int64, err error) {
 
 // Under sustained overload no node starves, and the total is within 1% of a central bucket's. ppm is the
 // clock drift, in parts per million.
-func TestShares(t *testing.T) {
+func TestNoNodeStarvesUnderOverload(t *testing.T) {
 	testkit.Long(t)
 	for _, rate := range []int64{100, 1000} {
 		for _, nodes := range []int{3, 5, 10} {
@@ -56,12 +55,13 @@ func TestShares(t *testing.T) {
 					if runsAtThisLevel := testkit.Size(cheapest, cheap, true); !runsAtThisLevel {
 						continue
 					}
+
 					t.Run(fmt.Sprintf("rate=%d,nodes=%d,even=%v,ppm=%d", rate, nodes, even, ppm), func(t *testing.T) {
 						o := Options{Nodes: nodes, Limits: []Limit{perSecond(rate, rate)}, DriftPPM: ppm, CheckFullBound: ppm == 0}
 						w, allowed, err := runOverload(o, even, func(*World) {})
 						checkShares(t, w, allowed, err)
-						if k := w.keys[0]; 100*max(k.total-k.granted, k.granted-k.total) > k.granted {
-							t.Errorf("allowed %d, want %d within 1%%", k.total, k.granted)
+						if k := w.keys[0]; 100*max(k.total-k.centralAllowed, k.centralAllowed-k.total) > k.centralAllowed {
+							t.Errorf("allowed %d, want %d within 1%%", k.total, k.centralAllowed)
 						}
 					})
 				}
@@ -72,7 +72,7 @@ func TestShares(t *testing.T) {
 
 // No node starves even if its balance starts 50 events below its peers'. A partition can leave balances much
 // further apart than network delay does.
-func TestSharesOfDistantReplicas(t *testing.T) {
+func TestNodeWithLowerBalanceDoesNotStarve(t *testing.T) {
 	const even = false
 	w, allowed, err := runOverload(Options{Nodes: 3, Limits: []Limit{perSecond(100, 100)}}, even, func(w *World) {
 		n, l := w.nodes[0], w.nodes[0].limits[0]

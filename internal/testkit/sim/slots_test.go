@@ -12,10 +12,10 @@ import (
 // slotHold is the model of a hold on a concurrency limit. Its TTL either passes before the
 // cluster is idle, or is longSlotTTL.
 type slotHold struct {
-	maker, id uint64
+	maker, id uint64 // the ID of the node that made it, and its number there
 	key       *key
-	n         int64
-	extenders []*Node // gave it the long TTL
+	n         int64   // slots
+	extenders []*Node // the nodes that gave it the long TTL
 	releasers []*Node
 }
 
@@ -37,7 +37,7 @@ func (w *slotWorld) randomSlotOperation(n *Node, now int64) {
 		w.hold(n, now)
 		return
 	}
-	h := w.slots[max(len(w.slots)-1-w.rand.IntN(8), 0)]
+	h := w.slots[max(len(w.slots)-1-w.rand.IntN(8), 0)] // one of the last eight
 	if w.chance(0.6) {
 		if n.engine.Renew(now, h.maker, h.id, now+longSlotTTL) == nil {
 			n.recordf(h.key, "renews hold %d", h.id)
@@ -57,6 +57,7 @@ func (w *slotWorld) hold(n *Node, now int64) {
 	if w.chance(0.5) {
 		ttl, h.extenders = longSlotTTL, []*Node{n}
 	}
+
 	l, used := n.limits[0], int64(0)
 	hash := l.Hash(h.key.name)
 	for _, r := range n.engine.Ledger().Records(gossip.RecordHold) {
@@ -64,12 +65,14 @@ func (w *slotWorld) hold(n *Node, now int64) {
 			used += r.Slots()
 		}
 	}
+
 	req := n.request(op.Hold, h.key, h.n)
 	req.TTL = ttl
 	r := n.apply(req)
 	if r.OK != (used+h.n <= slotCapacity) || r.OK && r.Remaining != slotCapacity-used-h.n {
 		w.failf("%v: hold of %d of key %d with %d slots in its records = %+v", n, h.n, h.key.index, used, r)
 	}
+
 	if h.id = r.Receipt.Hold; r.OK {
 		n.recordf(h.key, "makes hold %d", h.id)
 		w.slots = append(w.slots, h)
@@ -116,11 +119,13 @@ func (w *slotWorld) run() error {
 	if w.opts.Files {
 		w.savePeriodically(duration)
 	}
+
 	if w.Run(2*duration) != nil || w.Converge(7*Second) != nil {
 		return w.err
 	}
 	w.check()
-	_ = w.Run(duration + longSlotTTL + 2*Second - w.now) // delays in transit extend a TTL
+
+	w.advance(duration + longSlotTTL + 2*Second - w.now) // delays in transit extend a TTL
 	for _, n := range w.nodes {
 		for _, k := range w.keys {
 			if r := n.engine.PeekSlots(n.now(), n.limits[0], n.limits[0].Hash(k.name), slotCapacity); !r.OK {
@@ -145,11 +150,12 @@ func TestSlotSeeds(t *testing.T) {
 		// partition then wins. Lossy seeds still overflow their logs.
 		o.Ledger.PartitionMemory = 0
 		o.Trace = traceOutput()
-		o.Limits = []Limit{{Name: "slots", Events: slotCapacity, Per: 3600 * Second, Keys: 4, Algorithm: Concurrency}}
+		o.Limits = []Limit{{Name: "slots", Events: slotCapacity, Per: hour, Keys: 4, Algorithm: Concurrency}}
 		if err := (&slotWorld{World: New(o), seen: seen}).run(); err != nil {
 			t.Errorf("%v\nto trace: STINT_SEED=%d go test ./internal/testkit/sim -run TestSlotSeeds -sim.trace", err, seed)
 		}
 	}
+
 	for seed := range seeds(t, testkit.Size(6, 24, 100)) {
 		check(seed)
 	}

@@ -80,6 +80,7 @@ func TestSeeds(t *testing.T) {
 		}
 		sum.Add(&w.Stats)
 	}
+
 	for seed := range seeds(t, testkit.Size(20, 200, 2000)) {
 		check(seed)
 	}

@@ -21,7 +21,7 @@ func (w *World) Take(host int, a Request) bool {
 		return false
 	}
 	if k.bucket() && k.reference.take(w.now, a.N, k.Limit) {
-		k.granted += a.N
+		k.centralAllowed += a.N
 	}
 	before := n.peek(k)
 	n.recordIfFull(k.index, before)

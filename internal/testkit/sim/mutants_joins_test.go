@@ -50,7 +50,9 @@ func alterFrames(kind uint64, alter func(w *World, f frame, data []byte) []byte)
 // missingNumberAsZero treats a peer without an applied sequence number as one that has applied nothing.
 func missingNumberAsZero() Mutant {
 	return alterFrames(welcome, func(_ *World, f frame, data []byte) []byte {
-		none, zero := []byte{0xc2, 0x91, 0x92, 0, 0}, []byte{0xc2, 0x91, 0x92, 1, 0}
+		// WELCOME's fields are joining and a list of [kind, applied number]. Kind 0 means none, and 1 known.
+		none := []byte{msgpackFalse, msgpackArray | 1, msgpackArray | 2, 0, 0}
+		zero := []byte{msgpackFalse, msgpackArray | 1, msgpackArray | 2, 1, 0}
 		return bytes.Replace(data, none, zero, 1)
 	})
 }
@@ -58,12 +60,12 @@ func missingNumberAsZero() Mutant {
 // allLogsAssumedKept makes a joining node report that all members retain their logs for it.
 func allLogsAssumedKept() Mutant {
 	return alterFrames(wantFrame, func(w *World, f frame, _ []byte) []byte {
-		f.count = 3                                      // keeps the request ID, the chunk, and the parts that the node has
-		f.rest = []byte{0xc2, 0x90 | byte(len(w.nodes))} // msgpack: false, then an array of every node's ID
+		f.count = 3                                                      // keeps the request ID, the chunk, and the parts that the node has
+		f.rest = []byte{msgpackFalse, msgpackArray | byte(len(w.nodes))} // the fields again and holders
 		for _, n := range w.nodes {
-			f.rest = binary.BigEndian.AppendUint64(append(f.rest, 0xcf), n.id)
+			f.rest = binary.BigEndian.AppendUint64(append(f.rest, msgpackUint64), n.id)
 		}
-		return forge(f, 10)
+		return forge(f, headerFields+5)
 	})
 }
 
@@ -74,17 +76,18 @@ const firstRepairRequest = 1 << 32
 func staleChunkNumbers() Mutant {
 	return alterFrames(chunkFrame, func(_ *World, f frame, data []byte) []byte {
 		at := bytes.Index(data, f.rest)
-		// In msgpack, 0x90 to 0x9f begin a short array, and 0xcf a uint64. Each entry of the vector is an array of
-		// four (0x94) that starts with an origin's ID and its sequence number.
-		if at < 0 || f.fields[0] >= firstRepairRequest || len(f.rest) == 0 || f.rest[0] < 0x90 || f.rest[0] > 0x9f {
+		// f.rest must begin with the vector of applied numbers, an array.
+		if at < 0 || f.fields[0] >= firstRepairRequest || len(f.rest) == 0 || f.rest[0] < msgpackArray || f.rest[0] > msgpackArray|15 {
 			return data
 		}
-		for vector := data[at+1:]; len(vector) > 11 && vector[0] == 0x94 && vector[1] == 0xcf; {
-			number := vector[10:]
-			if number[0] > 0 && number[0] < 0x80 {
+
+		// Each entry is an array of four that starts with an origin's ID and its sequence number.
+		for vector := data[at+1:]; len(vector) > 11 && vector[0] == msgpackArray|4 && vector[1] == msgpackUint64; {
+			number := vector[10:]                  // after the array header (1 byte) and the ID (9)
+			if number[0] > 0 && number[0] < 0x80 { // a number that is encoded in one byte
 				number[0]--
 			}
-			next := bytes.Index(number, []byte{0x94, 0xcf})
+			next := bytes.Index(number, []byte{msgpackArray | 4, msgpackUint64})
 			if next < 0 {
 				break
 			}
@@ -120,21 +123,24 @@ func fileWithoutHolds() Mutant {
 
 // runLateDiscovery has a node join under load, 300 ms before one of the members discovers it.
 func runLateDiscovery(seed uint64, m Mutant) error {
-	w := joiningCluster(seed, 3, perSecond(1000, 1000))
+	const nodes = 3
+	w := joiningCluster(seed, nodes, perSecond(1000, 1000))
 	w.DiscoverAll(Millisecond)
-	_ = w.Run(2 * Second)
-	w.crash(2)
+	w.advance(2 * Second)
+
+	w.crash(node2)
 	w.nodes[0].down(w.nodes[2])
 	w.nodes[1].down(w.nodes[2])
 	w.opts.Mutant = m
 	w.Drive(Load{PerSecond: 300}, Second)
-	_ = w.Run(200 * Millisecond)
-	n := w.startNode(2, Second-w.now, nil)
+	w.advance(200 * Millisecond)
+
+	n := w.startNode(node2, Second-w.now, nil)
 	w.nodes[2] = n
 	for i, member := range w.nodes[:2] {
-		w.After(int64(i)*300*Millisecond, func() { n.meet(member); member.meet(n) })
+		w.After(int64(i)*300*Millisecond, func() { n.discover(member); member.discover(n) })
 	}
-	_ = w.Run(Second)
+	w.advance(Second)
 	return w.Converge(10 * Second)
 }
 

@@ -22,8 +22,8 @@ func TestClusterTime(t *testing.T) {
 	testkit.Long(t)
 	for seed := range seeds(t, testkit.Size(10, 30, 100)) {
 		o := Chaos(seed)
-		o.Limits = rules[7:8]
-		o.Ledger.PartitionMemory, o.Ledger.MaxBytes = 0, 0
+		o.Limits = sampleLimits[7:8]                       // an hourly fixed window
+		o.Ledger.PartitionMemory, o.Ledger.MaxBytes = 0, 0 // the defaults, so that no log record is lost
 		w := New(o)
 		o.Skews = w.randomSkews(o.Nodes)
 		copy(w.skews, o.Skews)
@@ -31,7 +31,9 @@ func TestClusterTime(t *testing.T) {
 		if err := w.Run(25 * Second); err != nil {
 			t.Error(err)
 		}
-		if got, most := w.clusterTimeSpread(), o.Net.Delay+o.Net.Jitter+25*o.DriftPPM*2*Microsecond; got > most {
+
+		drift := 25 * o.DriftPPM * 2 * Microsecond // of two clocks, in opposite directions, for 25 s
+		if got, most := w.clusterTimeSpread(), o.Net.Delay+o.Net.Jitter+drift; got > most {
 			t.Errorf("seed %d: got %d µs apart, want at most %d: %v", seed, got/Microsecond, most/Microsecond, o.Skews)
 		}
 	}
@@ -40,14 +42,15 @@ func TestClusterTime(t *testing.T) {
 // Wall clocks of connected nodes jump 11 s forward and 8 h back. Cluster time does not jump, and an hourly
 // limit allows no more than before.
 func TestWallClockJumps(t *testing.T) {
-	for _, jump := range []int64{11 * Second, -8 * 3600 * Second} {
+	for _, jump := range []int64{11 * Second, -8 * hour} {
 		for _, l := range limitPerAlgorithm(50) {
 			w := threeNodes(l)
-			w.After(500*Millisecond, func() { w.SetWall(0, jump) })
+			w.After(500*Millisecond, func() { w.SetWall(node0, jump) })
 			w.Drive(Load{PerSecond: 100}, 3*Second)
 			if err := w.Run(3 * Second); err != nil {
 				t.Error(err)
 			}
+
 			if got := w.keys[0].total; got < 50 || got > 54 {
 				t.Errorf("algorithm %d, %d s: got %d allowed, want 50 plus at most 4 of overshoot", l.Algorithm, jump/Second, got)
 			}
@@ -58,31 +61,35 @@ func TestWallClockJumps(t *testing.T) {
 	}
 }
 
-// A standalone node follows its wall clock. After a jump forward, it slews. After a jump back, its usage
-// counts in the window that is now current, and expires when that window ends.
+// A standalone node follows its wall clock. After a jump forward, it catches up gradually. After a jump back,
+// its usage counts in the window that is now current, and expires when that window ends.
 func TestWallClockJumpsOnStandaloneNode(t *testing.T) {
 	testkit.Long(t)
-	for _, jump := range []int64{11 * Second, -8 * 3600 * Second} {
+	for _, jump := range []int64{11 * Second, -8 * hour} {
 		for _, l := range limitPerAlgorithm(50) {
 			if l.bucket() || l.log() {
 				continue // these algorithms do not use the wall clock
 			}
-			w := New(Options{Seed: 1, Nodes: 1, Limits: []Limit{l}, Epoch: 1_699_999_200*Second + 600*Second})
-			w.Take(0, Request{Key: 0, N: 50})
-			_ = w.Run(Second)
-			w.SetWall(0, jump)
-			_ = w.Run(Second)
-			if got := w.Peek(0, firstLimit, firstKey); got != 0 {
+			w := New(Options{Seed: 1, Nodes: 1, Limits: []Limit{l}, Epoch: startOfHour + 10*minute})
+			w.Take(node0, Request{Key: firstKey, N: 50})
+			w.advance(Second)
+
+			w.SetWall(node0, jump)
+			w.advance(Second)
+			if got := w.Peek(node0, firstLimit, firstKey); got != 0 {
 				t.Errorf("algorithm %d, %d s: got %d left after the jump, want 0", l.Algorithm, jump/Second, got)
 			}
-			if err := w.Run(3000 * Second); err != nil {
+
+			if err := w.Run(50 * minute); err != nil { // into the next hour
 				t.Error(err)
 			}
-			if got := w.Peek(0, firstLimit, firstKey); l.Algorithm == FixedWindow && got != 50 {
+			if got := w.Peek(node0, firstLimit, firstKey); l.Algorithm == FixedWindow && got != 50 {
 				t.Errorf("%d s: got %d left in the next hour, want 50", jump/Second, got)
 			}
-			if _ = w.Run(3600 * Second); w.Peek(0, firstLimit, firstKey) != 50 {
-				t.Errorf("algorithm %d, %d s: got %d left an hour later, want 50", l.Algorithm, jump/Second, w.Peek(0, firstLimit, firstKey))
+
+			// A sliding window counts the usage for one more hour.
+			if w.advance(hour); w.Peek(node0, firstLimit, firstKey) != 50 {
+				t.Errorf("algorithm %d, %d s: got %d left an hour later, want 50", l.Algorithm, jump/Second, w.Peek(node0, firstLimit, firstKey))
 			}
 		}
 	}
@@ -91,10 +98,12 @@ func TestWallClockJumpsOnStandaloneNode(t *testing.T) {
 // A node whose clock is 5 s or 5 h off joins a cluster. It then neither adds capacity nor locks keys out,
 // because all nodes count each delta in the window that its origin meant.
 func TestSkewedNodeJoins(t *testing.T) {
-	for _, skew := range []int64{5 * Second, -5 * Second, 5 * 3600 * Second, -5 * 3600 * Second} {
+	for _, skew := range []int64{5 * Second, -5 * Second, 5 * hour, -5 * hour} {
 		for _, l := range limitPerAlgorithm(50) {
-			w := New(Options{Seed: 1, Nodes: 4, Limits: []Limit{l}, Epoch: 1_699_999_200*Second + 600*Second, Skews: []int64{0, 0, 0, skew}})
-			late := w.nodes[3]
+			w := New(Options{Seed: 1, Nodes: 4, Limits: []Limit{l}, Epoch: startOfHour + 10*minute, Skews: []int64{0, 0, 0, skew}})
+
+			// The three nodes with correct clocks connect first.
+			skewed := w.nodes[3]
 			for _, a := range w.nodes[:3] {
 				for _, b := range w.nodes[:3] {
 					if a != b {
@@ -102,16 +111,18 @@ func TestSkewedNodeJoins(t *testing.T) {
 					}
 				}
 			}
-			_ = w.Run(Second)
+			w.advance(Second)
+
 			for _, n := range w.nodes[:3] {
-				n.up(late, Millisecond)
-				late.up(n, Millisecond)
+				n.up(skewed, Millisecond)
+				skewed.up(n, Millisecond)
 			}
-			_ = w.Run(Second)
+			w.advance(Second)
 			if got := w.clusterTimeSpread(); got > w.opts.Net.Delay {
 				t.Errorf("%d s: cluster times are %d µs apart, want at most the network delay", skew/Second, got/Microsecond)
 			}
-			w.Take(0, Request{Key: 0, N: 20})
+
+			w.Take(node0, Request{Key: firstKey, N: 20})
 			w.Drive(Load{PerSecond: 100, Nodes: []float64{1, 1, 1, 5}}, 2*Second)
 			if err := w.Run(2 * Second); err != nil {
 				t.Error(err)

@@ -21,11 +21,11 @@ func TestLongPartition(t *testing.T) {
 			Lossy: true, // stale usage may be missing; the test checks below that no log record is lost
 			Net:   Net{Delay: Millisecond, Jitter: 5 * Millisecond, Loss: 0.05, Double: 0.05, Reorder: 0.1},
 			Limits: []Limit{
-				{Name: "quota", Events: 1000, Per: 3600 * Second, Keys: 3, Algorithm: FixedWindow},
+				{Name: "quota", Events: 1000, Per: hour, Keys: 3, Algorithm: FixedWindow},
 				{Name: "blink", Events: 20, Per: Second, Keys: 3, Algorithm: FixedWindow},
-				{Name: "slide", Events: 1000, Per: 3600 * Second, Keys: 2, Algorithm: SlidingWindow},
-				{Name: "diary", Events: 1000, Per: 3600 * Second, Keys: 2, Algorithm: SlidingLog},
-				{Name: "hourly", Events: 500, Per: 3600 * Second, Burst: 500, Keys: 3},
+				{Name: "slide", Events: 1000, Per: hour, Keys: 2, Algorithm: SlidingWindow},
+				{Name: "diary", Events: 1000, Per: hour, Keys: 2, Algorithm: SlidingLog},
+				{Name: "hourly", Events: 500, Per: hour, Burst: 500, Keys: 3},
 				{Name: "many", Events: 30, Per: Second, Burst: 3, Keys: 60},
 			},
 			Ledger: gossip.Config{
@@ -34,12 +34,15 @@ func TestLongPartition(t *testing.T) {
 			},
 		})
 		w.DiscoverAll(50 * Millisecond)
-		_ = w.Run(Second)
+		w.advance(Second)
+
 		w.Drive(Load{PerSecond: 200}, 10*Second)
-		w.After(2*Second, func() { w.sever(2) })
+		w.After(2*Second, func() { w.splitAt(node2) }) // nodes 0 and 1 from the other three
 		if err := w.Run(10 * Second); err != nil {
 			t.Error(err)
 		}
+
+		// Each node still keeps its log for every peer on the other side.
 		for i, n := range w.nodes {
 			kept := 0
 			for _, l := range n.engine.Links(n.now()) {
@@ -51,6 +54,7 @@ func TestLongPartition(t *testing.T) {
 				t.Errorf("seed %d: %v keeps a backlog for %d peers, want %d", seed, n, kept, want)
 			}
 		}
+
 		if err := w.Converge(10 * Second); err != nil {
 			t.Error(err)
 		}
@@ -59,8 +63,10 @@ func TestLongPartition(t *testing.T) {
 		}
 		sum.Add(&w.Stats)
 	}
-	if sum.Reached[Untold] == 0 || sum.Reached[Windows] < 2*runs || sum.Reached[Logs] == 0 {
+
+	staleDeltas, equalWindows, equalLogs := sum.Reached[Untold], sum.Reached[Windows], sum.Reached[Logs]
+	if staleDeltas == 0 || equalWindows < 2*runs || equalLogs == 0 {
 		t.Errorf("got %d stale deltas dropped, %d equal windows and %d equal logs, want at least 1, %d and 1",
-			sum.Reached[Untold], sum.Reached[Windows], sum.Reached[Logs], 2*runs)
+			staleDeltas, equalWindows, equalLogs, 2*runs)
 	}
 }

@@ -65,15 +65,12 @@ func noExpiry() Mutant {
 
 // lastArrivalWins makes the last version of a ban to arrive win, by raising its version above all earlier ones.
 func lastArrivalWins() Mutant {
-	const (
-		// In msgpack, a ban's version follows the array header (1 byte), kind (1), limit (9), hash (9), maker (1) and number (1).
-		versionOffset = 22
-		uint64Marker  = 0xcf // precedes eight big-endian bytes
-	)
+	// In msgpack, a ban's version follows the array header (1 byte), kind (1), limit (9), hash (9), maker (1) and number (1).
+	const versionOffset = 22
 	var version uint64
 	return Mutant{Deliver: func(_ *World, _, _ *Node, data []byte) []byte {
 		for i := range data {
-			if at := i + versionOffset; at+8 < len(data) && isBan(data[i:]) && data[at] == uint64Marker {
+			if at := i + versionOffset; at+8 < len(data) && isBan(data[i:]) && data[at] == msgpackUint64 {
 				data = slices.Clone(data)
 				version = max(version, binary.BigEndian.Uint64(data[at+1:])) + 1
 				binary.BigEndian.PutUint64(data[at+1:], version)
@@ -84,8 +81,8 @@ func lastArrivalWins() Mutant {
 }
 
 // isBan reports whether the array of a ban's record begins here:
-// limit and hash take nine bytes each, maker and number are 0. In msgpack, 0x90 to 0x9f begin a short array.
+// limit and hash take nine bytes each, maker and number are 0.
 func isBan(data []byte) bool {
-	const u64 = 0xcf
-	return data[0]&0xf0 == 0x90 && data[1] == byte(gossip.RecordBan) && data[2] == u64 && data[11] == u64 && data[20] == 0 && data[21] == 0
+	return data[0]&0xf0 == msgpackArray && data[1] == byte(gossip.RecordBan) &&
+		data[2] == msgpackUint64 && data[11] == msgpackUint64 && data[20] == 0 && data[21] == 0
 }
