@@ -18,46 +18,51 @@ func TestChaos(t *testing.T) {
 	const size, rounds = 5, 25
 	for seed := range testkit.Seeds(t, testkit.Size(1, 3, 20)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			withNetwork(t, func(r *testNetwork) {
-				if seed%2 == 1 {
-					r.keys = [][]byte{clusterKey(1), clusterKey(2)}
+			withNetwork(t, func(env *testNetwork) {
+				encrypted := seed%2 == 1
+				if encrypted {
+					env.keys = [][]byte{clusterKey(1), clusterKey(2)}
 				}
 				rng := rand.New(rand.NewPCG(seed, 0))
-				r.net.SetFaults(memnet.Faults{Loss: 0.02, Duplicate: 0.05, Reorder: 0.05, Delay: time.Millisecond, Jitter: 5 * time.Millisecond})
+				env.net.SetFaults(memnet.Faults{Loss: 0.02, Duplicate: 0.05, Reorder: 0.05, Delay: time.Millisecond, Jitter: 5 * time.Millisecond})
+
 				ip := func(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 				nodes := make([]*node, size)
 				start := func(i, generation int) {
-					nodes[i] = r.start(fmt.Sprint("n", i), ip(i), uint64(100*generation+i+1), ip(0), ip(1))
+					incarnation := uint64(100*generation + i + 1)
+					nodes[i] = env.start(fmt.Sprint("n", i), ip(i), incarnation, ip(0), ip(1))
 				}
 				for i := range nodes {
 					start(i, 0)
 				}
+
 				for round := range rounds {
 					i, j := rng.IntN(size), rng.IntN(size)
 					switch rng.IntN(7) {
 					case 0:
-						r.net.Split(ip(i))
+						env.net.Split(ip(i))
 					case 1:
-						r.net.Split(ip(i), ip(j))
+						env.net.Split(ip(i), ip(j))
 					case 2:
-						r.net.Cut(ip(i), ip(j))
+						env.net.Cut(ip(i), ip(j)) // one direction only
 					case 3:
-						r.net.BreakStreams(ip(i), ip(j))
+						env.net.BreakStreams(ip(i), ip(j))
 					case 4:
-						r.net.Heal()
+						env.net.Heal()
 					case 5:
 						nodes[i].kill()
 						start(i, round+1)
 					case 6:
-						if seed%2 == 1 {
+						if encrypted { // the primary key alternates by round
 							nodes[i].SetKeys([][]byte{clusterKey(byte(1 + round%2)), clusterKey(byte(2 - round%2))})
 						}
 					}
 					time.Sleep(time.Duration(rng.Int64N(int64(5 * time.Second))))
 				}
-				r.net.Heal()
-				r.net.SetFaults(memnet.Faults{Delay: time.Millisecond})
-				r.waitFor(30*time.Second, "all are linked", func() bool {
+
+				env.net.Heal()
+				env.net.SetFaults(memnet.Faults{Delay: time.Millisecond})
+				env.waitFor(30*time.Second, "all are linked", func() bool {
 					for _, n := range nodes {
 						var others []uint64
 						for _, o := range nodes {
@@ -72,7 +77,7 @@ func TestChaos(t *testing.T) {
 					return true
 				})
 				for _, n := range nodes {
-					n.checkEventOrder(r)
+					n.checkEventOrder(env)
 				}
 			})
 		})
@@ -81,7 +86,7 @@ func TestChaos(t *testing.T) {
 
 // checkEventOrder checks that each member's events come in the order that [Event] documents: its link opens
 // only while it is up, and closes before it goes down.
-func (n *node) checkEventOrder(r *testNetwork) {
+func (n *node) checkEventOrder(env *testNetwork) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	type memberState struct{ up, link bool }
@@ -104,7 +109,7 @@ func (n *node) checkEventOrder(r *testNetwork) {
 			ok, c.link = c.link, false
 		}
 		if !ok {
-			r.Errorf("%s: event %d, %s %s, is out of order; want member up, link up, link down, member down", n.cfg.Name, i, e.Kind, e.Member.Name)
+			env.Errorf("%s: event %d, %s %s, is out of order; want member up, link up, link down, member down", n.cfg.Name, i, e.Kind, e.Member.Name)
 		}
 	}
 }

@@ -13,98 +13,105 @@ import (
 )
 
 func TestThreeNodesJoinThroughOneSeed(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		a, _, _ := r.startThreeNodes()
+	withNetwork(t, func(env *testNetwork) {
+		a, _, _ := env.startThreeNodes()
 		want := []Member{
 			{Name: "a", Addr: "10.0.0.1:7946", Incarnation: 1, Self: true},
 			{Name: "b", Addr: "10.0.0.2:7946", Incarnation: 2},
 			{Name: "c", Addr: "10.0.0.3:7946", Incarnation: 3},
 		}
 		if got := a.Members(); !slices.Equal(got, want) {
-			r.Errorf("got %v, want %v", got, want)
+			env.Errorf("got %v, want %v", got, want)
 		}
+
 		got := a.eventLog()
 		slices.Sort(got)
 		if want := []string{"link up b/2", "link up c/3", "member up b/2", "member up c/3"}; !slices.Equal(got, want) {
-			r.Errorf("got %v, want %v", got, want)
+			env.Errorf("got %v, want %v", got, want)
 		}
 	})
 }
 
 func TestNodeRetriesItsSeedUntilItStarts(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		b := r.start("b", "10.0.0.2", 2, "10.0.0.1")
+	withNetwork(t, func(env *testNetwork) {
+		b := env.start("b", "10.0.0.2", idB, "10.0.0.1")
 		time.Sleep(time.Hour)
-		a := r.start("a", "10.0.0.1", 1)
-		r.waitFor(6*time.Second, "a and b are linked", func() bool { return a.linkedTo(2) && b.linkedTo(1) })
+		a := env.start("a", "10.0.0.1", idA)
+		env.waitFor(6*time.Second, "a and b are linked", func() bool { return a.linkedTo(idB) && b.linkedTo(idA) })
 	})
 }
 
 func TestFramesArriveInOrder(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		r.net.SetFaults(memnet.Faults{Delay: time.Millisecond, Jitter: 20 * time.Millisecond, Loss: 0.1})
-		a, b, _ := r.startThreeNodes()
+	withNetwork(t, func(env *testNetwork) {
+		env.net.SetFaults(memnet.Faults{Delay: time.Millisecond, Jitter: 20 * time.Millisecond, Loss: 0.1})
+		a, b, _ := env.startThreeNodes()
+
 		var want []string
 		for i := range 500 {
 			f := fmt.Sprint(i)
-			if !a.Send(2, []byte(f)) {
-				r.Fatalf("Send of frame %d = false, want true", i)
+			if !a.Send(idB, []byte(f)) {
+				env.Fatalf("Send of frame %d = false, want true", i)
 			}
 			want = append(want, "1:"+f)
 			if i%50 == 0 {
 				time.Sleep(7 * time.Millisecond)
 			}
 		}
-		r.waitFor(30*time.Second, "all frames arrive", func() bool { return len(b.receivedFrames()) == 500 })
+		env.waitFor(30*time.Second, "all frames arrive", func() bool { return len(b.receivedFrames()) == 500 })
 		if got := b.receivedFrames(); !slices.Equal(got, want) {
-			r.Errorf("got %v, want %v", got, want)
+			env.Errorf("got %v, want %v", got, want)
 		}
+
+		const wantBytes = 500*frameHead + 10*1 + 90*2 + 400*3 // the headers, and numbers of one, two and three digits
 		s := a.Links()[0]
-		if s.Name != "b" || !s.Open || s.FramesOut != 500 || s.BytesOut != 500*4+10+90*2+400*3 || s.Reconnects != 0 {
-			r.Errorf("got the sender's link %+v, want it open to b, with 500 frames and 3390 bytes out and no reconnects", s)
+		if s.Name != "b" || !s.Open || s.FramesOut != 500 || s.BytesOut != wantBytes || s.Reconnects != 0 {
+			env.Errorf("got the sender's link %+v, want it open to b, with 500 frames and %d bytes out and no reconnects", s, wantBytes)
 		}
-		if s := b.Links()[0]; s.Name != "a" || s.FramesIn != 500 || s.BytesIn != 500*4+10+90*2+400*3 {
-			r.Errorf("got the receiver's link %+v, want 500 frames and 3390 bytes in from a", s)
+		if s := b.Links()[0]; s.Name != "a" || s.FramesIn != 500 || s.BytesIn != wantBytes {
+			env.Errorf("got the receiver's link %+v, want 500 frames and %d bytes in from a", s, wantBytes)
 		}
 	})
 }
 
 func TestSendAcceptsOneToMaxFrameBytes(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		a, b, _ := r.startThreeNodes()
+	withNetwork(t, func(env *testNetwork) {
+		a, b, _ := env.startThreeNodes()
 		big := make([]byte, MaxFrame)
 		for i := range big {
 			big[i] = byte(i * 7)
 		}
-		if !a.Send(2, big) {
-			r.Fatal("Send of MaxFrame bytes = false, want true")
+
+		if !a.Send(idB, big) {
+			env.Fatal("Send of MaxFrame bytes = false, want true")
 		}
 		for _, bad := range [][]byte{nil, {}, make([]byte, MaxFrame+1)} {
-			if a.Send(2, bad) {
-				r.Errorf("Send of %d bytes = true, want false", len(bad))
+			if a.Send(idB, bad) {
+				env.Errorf("Send of %d bytes = true, want false", len(bad))
 			}
 		}
-		r.waitFor(time.Second, "the frame arrives", func() bool { return len(b.receivedFrames()) == 1 })
+
+		env.waitFor(time.Second, "the frame arrives", func() bool { return len(b.receivedFrames()) == 1 })
 		if got := b.receivedFrames()[0]; got != "1:"+string(big) {
-			r.Errorf("got a different frame of %d bytes, want the %d that were sent", len(got)-len("1:"), len(big))
+			env.Errorf("got a different frame of %d bytes, want the %d that were sent", len(got)-len("1:"), len(big))
 		}
 	})
 }
 
 func TestCrashedMemberIsDeclaredDead(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		a, b, c := r.startThreeNodes()
+	withNetwork(t, func(env *testNetwork) {
+		a, b, c := env.startThreeNodes()
 		a.clearRecorded()
+
 		c.kill()
-		r.waitFor(3*time.Second, "a and b declare c dead", func() bool { return a.memberState(3) == "dead" && b.memberState(3) == "dead" })
+		env.waitFor(3*time.Second, "a and b declare c dead", func() bool { return a.memberState(idC) == "dead" && b.memberState(idC) == "dead" })
 		if got, want := a.eventLog(), []string{"link down c/3", "member down c/3"}; !slices.Equal(got, want) {
-			r.Errorf("got %v, want %v", got, want)
+			env.Errorf("got %v, want %v", got, want)
 		}
-		if a.Send(3, []byte("x")) {
-			r.Error("Send to a dead member = true, want false")
+		if a.Send(idC, []byte("x")) {
+			env.Error("Send to a dead member = true, want false")
 		}
 		if n := a.log.count("member down", "name=c", "state=dead"); n != 1 {
-			r.Errorf("got %d log lines about c's death, want 1", n)
+			env.Errorf("got %d log lines about c's death, want 1", n)
 		}
 	})
 }
@@ -112,32 +119,36 @@ func TestCrashedMemberIsDeclaredDead(t *testing.T) {
 // Close delivers the queued frames and announces the leave. Peers list the member as left, and later forget
 // it.
 func TestGracefulLeave(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		a, b, c := r.startThreeNodes()
+	withNetwork(t, func(env *testNetwork) {
+		a, b, c := env.startThreeNodes()
 		a.clearRecorded()
-		c.Send(1, []byte("last"))
+
+		c.Send(idA, []byte("last"))
 		start := time.Now()
-		if err := c.Close(r.Context()); err != nil {
-			r.Errorf("Close: %v", err)
+		if err := c.Close(env.Context()); err != nil {
+			env.Errorf("Close: %v", err)
 		}
 		if d := time.Since(start); d > 2*time.Second {
-			r.Errorf("Close took %v, want at most 2s", d)
+			env.Errorf("Close took %v, want at most 2s", d)
 		}
+
 		if got, want := a.receivedFrames(), []string{"3:last"}; !slices.Equal(got, want) {
-			r.Errorf("got %v, want %v", got, want)
+			env.Errorf("got %v, want %v", got, want)
 		}
 		if got, want := a.eventLog(), []string{"link down c/3", "member down c/3"}; !slices.Equal(got, want) {
-			r.Errorf("got %v, want %v", got, want)
+			env.Errorf("got %v, want %v", got, want)
 		}
-		if a.memberState(3) != "left" || b.memberState(3) != "left" {
-			r.Errorf("got %s, %s, want left", a.memberState(3), b.memberState(3))
+		if a.memberState(idC) != "left" || b.memberState(idC) != "left" {
+			env.Errorf("got %s, %s, want left", a.memberState(idC), b.memberState(idC))
 		}
+
 		if err := c.Close(context.Background()); err != nil {
-			r.Errorf("second Close: %v", err)
+			env.Errorf("second Close: %v", err)
 		}
+
 		time.Sleep(2 * time.Minute)
-		if got := a.memberState(3); got != "unknown" {
-			r.Errorf("got the state %s two minutes later, want unknown", got)
+		if got := a.memberState(idC); got != "unknown" {
+			env.Errorf("got the state %s two minutes later, want unknown", got)
 		}
 	})
 }
@@ -158,24 +169,26 @@ func TestRestart(t *testing.T) {
 		{name: "a minute later, it is the seed", seeds: nil, downtime: time.Minute, timeout: 6 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			withNetwork(t, func(r *testNetwork) {
-				a, b, c := r.startThreeNodes()
+			withNetwork(t, func(env *testNetwork) {
+				a, b, c := env.startThreeNodes()
 				time.Sleep(10 * time.Second) // until gossip about them is over
 				a.clearRecorded()
 				b.clearRecorded()
+
 				c.host.Crash()
 				time.Sleep(tt.downtime)
-				c2 := r.start("c", "10.0.0.3", 33, tt.seeds...)
-				r.waitFor(tt.timeout, "the new incarnation is linked", func() bool {
+				restarted := env.start("c", "10.0.0.3", 33, tt.seeds...)
+				env.waitFor(tt.timeout, "the new incarnation is linked", func() bool {
 					return slices.Contains(a.eventLog(), "link up c/33") && slices.Contains(b.eventLog(), "link up c/33") &&
-						slices.Contains(c2.eventLog(), "link up a/1")
+						slices.Contains(restarted.eventLog(), "link up a/1")
 				})
 				if got, want := slices.Compact(a.eventLog()), []string{"link down c/3", "member down c/3", "member up c/33", "link up c/33"}; !containsInOrder(got, want) {
-					r.Errorf("got %v, want %v", got, want)
+					env.Errorf("got %v, want %v", got, want)
 				}
-				c2.Send(1, []byte("hello"))
-				r.waitFor(time.Second, "a receives its frame", func() bool { return slices.Equal(a.receivedFrames(), []string{"33:hello"}) })
-				r.waitFor(10*time.Second, "a forgets the old incarnation", func() bool { return a.memberState(3) == "unknown" })
+
+				restarted.Send(idA, []byte("hello"))
+				env.waitFor(time.Second, "a receives its frame", func() bool { return slices.Equal(a.receivedFrames(), []string{"33:hello"}) })
+				env.waitFor(10*time.Second, "a forgets the old incarnation", func() bool { return a.memberState(idC) == "unknown" })
 			})
 		})
 	}
@@ -183,21 +196,23 @@ func TestRestart(t *testing.T) {
 
 func TestPartitionHeals(t *testing.T) {
 	skipIfShort(t)
-	withNetwork(t, func(r *testNetwork) {
-		a, b, c := r.startThreeNodes()
-		d := r.start("d", "10.0.0.4", 4, "10.0.0.3")
-		r.waitFor(5*time.Second, "d is linked", func() bool { return a.linkedTo(2, 3, 4) && d.linkedTo(1, 2, 3) })
-		r.net.Split("10.0.0.1", "10.0.0.2")
+	withNetwork(t, func(env *testNetwork) {
+		a, b, c := env.startThreeNodes()
+		d := env.start("d", "10.0.0.4", idD, "10.0.0.3")
+		env.waitFor(5*time.Second, "d is linked", func() bool { return a.linkedTo(idB, idC, idD) && d.linkedTo(idA, idB, idC) })
+
+		env.net.Split(a.ip, b.ip) // from c and d
 		time.Sleep(10 * time.Minute)
-		if !a.linkedTo(2) || !b.linkedTo(1) || !c.linkedTo(4) || !d.linkedTo(3) {
-			r.Errorf("got the events %v on a, want links only within each side of the partition", a.eventLog())
+		if !a.linkedTo(idB) || !b.linkedTo(idA) || !c.linkedTo(idD) || !d.linkedTo(idC) {
+			env.Errorf("got the events %v on a, want links only within each side of the partition", a.eventLog())
 		}
-		r.net.Heal()
-		r.waitFor(8*time.Second, "all nodes are linked", func() bool {
-			return a.linkedTo(2, 3, 4) && b.linkedTo(1, 3, 4) && c.linkedTo(1, 2, 4) && d.linkedTo(1, 2, 3)
+
+		env.net.Heal()
+		env.waitFor(8*time.Second, "all nodes are linked", func() bool {
+			return a.linkedTo(idB, idC, idD) && b.linkedTo(idA, idC, idD) && c.linkedTo(idA, idB, idD) && d.linkedTo(idA, idB, idC)
 		})
 		if got := a.Links()[1].Reconnects; got != 1 {
-			r.Errorf("got %d reconnects to c, want 1", got)
+			env.Errorf("got %d reconnects to c, want 1", got)
 		}
 	})
 }
@@ -206,48 +221,52 @@ func TestPartitionHeals(t *testing.T) {
 // members.
 func TestPartitionHealsWithoutSeeds(t *testing.T) {
 	skipIfShort(t)
-	withNetwork(t, func(r *testNetwork) {
-		a, b, c := r.startThreeNodes()
-		d := r.start("d", "10.0.0.4", 4, "10.0.0.3")
-		r.waitFor(5*time.Second, "d is linked", func() bool { return d.linkedTo(1, 2, 3) })
-		c.kill()
-		r.waitFor(5*time.Second, "d's link to c is down", func() bool { return d.linkedTo(1, 2) })
-		r.net.Split("10.0.0.4")
+	withNetwork(t, func(env *testNetwork) {
+		a, b, c := env.startThreeNodes()
+		d := env.start("d", "10.0.0.4", idD, "10.0.0.3")
+		env.waitFor(5*time.Second, "d is linked", func() bool { return d.linkedTo(idA, idB, idC) })
+
+		c.kill() // d's seed
+		env.waitFor(5*time.Second, "d's link to c is down", func() bool { return d.linkedTo(idA, idB) })
+		env.net.Split(d.ip)
 		time.Sleep(10 * time.Minute)
-		r.net.Heal()
-		r.waitFor(20*time.Second, "the survivors are linked", func() bool {
-			return a.linkedTo(2, 4) && b.linkedTo(1, 4) && d.linkedTo(1, 2)
+
+		env.net.Heal()
+		env.waitFor(20*time.Second, "the survivors are linked", func() bool {
+			return a.linkedTo(idB, idD) && b.linkedTo(idA, idD) && d.linkedTo(idA, idB)
 		})
 	})
 }
 
 // All links recover after a minute in which a cannot reach b, although b can reach a.
 func TestOneWayPartitionHeals(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		a, b, c := r.startThreeNodes()
-		r.net.Cut("10.0.0.1", "10.0.0.2")
+	withNetwork(t, func(env *testNetwork) {
+		a, b, c := env.startThreeNodes()
+		env.net.Cut(a.ip, b.ip)
 		time.Sleep(time.Minute)
-		r.net.Heal()
-		r.waitFor(8*time.Second, "all nodes are linked", func() bool {
-			return a.linkedTo(2, 3) && b.linkedTo(1, 3) && c.linkedTo(1, 2)
+		env.net.Heal()
+		env.waitFor(8*time.Second, "all nodes are linked", func() bool {
+			return a.linkedTo(idB, idC) && b.linkedTo(idA, idC) && c.linkedTo(idA, idB)
 		})
 	})
 }
 
 // Two nodes with the same name both stay members, and the duplicate is logged as an error.
 func TestDuplicateNodeName(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		a, _, _ := r.startThreeNodes()
-		twin := r.start("b", "10.0.0.9", 9, "10.0.0.1")
+	withNetwork(t, func(env *testNetwork) {
+		a, _, _ := env.startThreeNodes()
+		const idTwin = 9
+		twin := env.start("b", "10.0.0.9", idTwin, "10.0.0.1")
 		time.Sleep(time.Minute)
-		if a.memberState(2) != "alive" || a.memberState(9) != "alive" || !a.linkedTo(2, 3, 9) || !twin.linkedTo(1, 2, 3) {
-			r.Errorf("got the members %v, want all four alive and linked", a.Members())
+
+		if a.memberState(idB) != "alive" || a.memberState(idTwin) != "alive" || !a.linkedTo(idB, idC, idTwin) || !twin.linkedTo(idA, idB, idC) {
+			env.Errorf("got the members %v, want all four alive and linked", a.Members())
 		}
 		if n := a.log.count("level=ERROR", "duplicate node name"); n != 2 {
-			r.Errorf("got %d errors in a's log, want one for each of the two nodes:\n%s", n, a.log)
+			env.Errorf("got %d errors in a's log, want one for each of the two nodes:\n%s", n, a.log)
 		}
 		if n := twin.log.count("level=ERROR", "duplicate node name"); n != 1 {
-			r.Errorf("got %d errors in the twin's log, want 1:\n%s", n, twin.log)
+			env.Errorf("got %d errors in the twin's log, want 1:\n%s", n, twin.log)
 		}
 	})
 }
@@ -257,23 +276,24 @@ func TestAnotherLabelIsRefused(t *testing.T) {
 	skipIfShort(t)
 	for name, keys := range map[string][][]byte{"plaintext": nil, "encrypted": {clusterKey(1)}} {
 		t.Run(name, func(t *testing.T) {
-			withNetwork(t, func(r *testNetwork) {
-				r.keys = keys
-				a, _, _ := r.startThreeNodes()
-				n := &node{host: r.net.Host("10.0.0.4"), log: &logBuffer{}}
-				r.open(n, Config{
+			withNetwork(t, func(env *testNetwork) {
+				env.keys = keys
+				a, _, _ := env.startThreeNodes()
+				n := &node{host: env.net.Host("10.0.0.4"), log: &logBuffer{}}
+				env.open(n, Config{
 					Name: "x", Label: "other", Bind: ":7946", Transport: n.host, Logger: n.log.logger(), Keys: keys,
 					Join: []string{"10.0.0.1:7946"}, Change: n.recordEvent,
 				})
 				time.Sleep(time.Minute)
+
 				if len(n.Members()) != 1 || len(a.Members()) != 3 {
-					r.Errorf("got the members %v and %v, want separate clusters of 1 and 3", n.Members(), a.Members())
+					env.Errorf("got the members %v and %v, want separate clusters of 1 and 3", n.Members(), a.Members())
 				}
 				if got := n.log.warnings("peer=10.0.0.1:7946", "check that the label"); got != 1 || n.log.warnings() != 1 {
-					r.Errorf("got %d warnings about the label, want 1 and no others:\n%s", got, n.log)
+					env.Errorf("got %d warnings about the label, want 1 and no others:\n%s", got, n.log)
 				}
 				if got := a.log.warnings("peer=10.0.0.4", "different cluster label"); got != 1 || a.log.warnings() != 1 {
-					r.Errorf("got %d warnings about the label, want 1 and no others:\n%s", got, a.log)
+					env.Errorf("got %d warnings about the label, want 1 and no others:\n%s", got, a.log)
 				}
 			})
 		})
@@ -281,45 +301,47 @@ func TestAnotherLabelIsRefused(t *testing.T) {
 }
 
 func TestNodesJoinOverIPv6(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
+	withNetwork(t, func(env *testNetwork) {
 		open := func(name, ip string, incarnation uint64, seed string) *node {
-			n := &node{host: r.net.Host(ip), log: &logBuffer{}}
-			return r.open(n, Config{
+			n := &node{host: env.net.Host(ip), log: &logBuffer{}}
+			return env.open(n, Config{
 				Name: name, Incarnation: incarnation, Bind: "[" + ip + "]:0", Transport: n.host,
 				Join: []string{seed}, Change: n.recordEvent,
 			})
 		}
-		a := open("a", "fd00::1", 1, "[fd00::9]:7946")
-		b := open("b", "fd00::2", 2, a.Addr())
-		r.waitFor(5*time.Second, "a and b are linked", func() bool { return a.linkedTo(2) && b.linkedTo(1) })
-		if got, want := a.Addr(), "[fd00::1]:40000"; got != want {
-			r.Errorf("got %s, want %s", got, want)
+		a := open("a", "fd00::1", idA, "[fd00::9]:7946")
+		b := open("b", "fd00::2", idB, a.Addr())
+		env.waitFor(5*time.Second, "a and b are linked", func() bool { return a.linkedTo(idB) && b.linkedTo(idA) })
+		if got, want := a.Addr(), "[fd00::1]:40000"; got != want { // memnet's first ephemeral port
+			env.Errorf("got %s, want %s", got, want)
 		}
 	})
 }
 
 // If a peer has stopped reading, Close returns an error soon after its context ends.
 func TestCloseIsBounded(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		a, b, _ := r.startThreeNodes()
+	withNetwork(t, func(env *testNetwork) {
+		a, b, _ := env.startThreeNodes()
 		b.mu.Lock()
 		b.blockFrames = make(chan struct{})
 		b.mu.Unlock()
-		a.Send(2, []byte("stuck"))
-		a.Send(2, []byte("behind it"))
-		ctx, cancel := context.WithTimeout(r.Context(), 300*time.Millisecond)
+		a.Send(idB, []byte("stuck"))
+		a.Send(idB, []byte("behind it"))
+
+		ctx, cancel := context.WithTimeout(env.Context(), 300*time.Millisecond)
 		defer cancel()
 		start := time.Now()
 		if err := a.Close(ctx); err == nil {
-			r.Error("Close = nil, want an error because b has not received the leave")
+			env.Error("Close = nil, want an error because b has not received the leave")
 		}
 		if d := time.Since(start); d > 1500*time.Millisecond {
-			r.Errorf("Close took %v, want at most 1.5s", d)
+			env.Errorf("Close took %v, want at most 1.5s", d)
 		}
-		if a.Send(2, []byte("late")) {
-			r.Error("Send after Close = true, want false")
+
+		if a.Send(idB, []byte("late")) {
+			env.Error("Send after Close = true, want false")
 		}
-		a.Redial(2) // must not panic after Close
+		a.Redial(idB) // must not panic after Close
 	})
 }
 
@@ -334,16 +356,16 @@ func containsInOrder(got, want []string) bool {
 }
 
 func TestMembersThatStopTogetherAreNotLoggedAsDead(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		a, b, c := r.startThreeNodes()
+	withNetwork(t, func(env *testNetwork) {
+		a, b, c := env.startThreeNodes()
 		var wg sync.WaitGroup
-		wg.Go(func() { a.Close(r.Context()) })
-		wg.Go(func() { b.Close(r.Context()) })
-		wg.Go(func() { c.Close(r.Context()) })
+		wg.Go(func() { a.Close(env.Context()) })
+		wg.Go(func() { b.Close(env.Context()) })
+		wg.Go(func() { c.Close(env.Context()) })
 		wg.Wait()
 		const event, dead = "member down", "state=dead"
 		if n := a.log.count(event, dead) + b.log.count(event, dead) + c.log.count(event, dead); n > 0 {
-			r.Errorf("got %d log lines with %s, want 0", n, dead)
+			env.Errorf("got %d log lines with %s, want 0", n, dead)
 		}
 	})
 }

@@ -31,6 +31,7 @@ func TestMeta(t *testing.T) {
 			}
 		}
 	}
+
 	for _, bad := range []meta{
 		{start: 1, name: "a"},
 		{incarnation: 1, start: 1},
@@ -58,7 +59,7 @@ func FuzzMeta(f *testing.F) {
 
 // Any preamble that decodes is unchanged by encoding and decoding it again.
 func FuzzPreamble(f *testing.F) {
-	f.Add(preamble{from: 1, to: 2, label: "label", name: "name"}.encode()[1:])
+	f.Add(preamble{from: 1, to: 2, label: "label", name: "name"}.encode()[1:]) // readPreamble starts after the stream's first byte
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := readPreamble(bytes.NewReader(b))
 		if err != nil {
@@ -81,8 +82,8 @@ func (s readerConn) SetReadDeadline(time.Time) error { return nil }
 
 // For any input, each frame that the reader returns is the bytes that follow its header.
 func FuzzFrames(f *testing.F) {
-	f.Add([]byte("\x00\x00\x00\x03abc\x00\x00\x00\x00"))
-	f.Add([]byte("\x00\x10\x00\x01abc"))
+	f.Add([]byte("\x00\x00\x00\x03abc\x00\x00\x00\x00")) // a frame, then a leave message
+	f.Add([]byte("\x00\x10\x00\x01abc"))                 // a length above MaxFrame
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := newFrameReader(readerConn{Reader: bytes.NewReader(b)})
 		read := 0
@@ -123,12 +124,15 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
+// A frame is read into the previous frame's buffer only if the caller has passed that to reuse, it is large
+// enough, and it is at most maxSpare.
 func TestFrameMemoryIsReusedOnRequest(t *testing.T) {
 	var stream []byte
 	sizes := []int{100, 10, 100, 3 * firstGrowth, 1, maxSpare + 1, 5}
 	for i, n := range sizes {
 		stream = append(binary.BigEndian.AppendUint32(stream, uint32(n)), bytes.Repeat([]byte{byte(i)}, n)...)
 	}
+
 	for _, reuse := range []bool{false, true} {
 		r := newFrameReader(readerConn{Reader: bytes.NewReader(stream)})
 		var previous []byte

@@ -8,14 +8,18 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// The incarnations of x and y, the nodes of a second cluster.
+const idX, idY = 11, 12
+
 // Two clusters stay separate when a node of one (y, which joins x) reuses the address of a crashed member of
 // the other (a, b and c).
 func TestReusedAddressMergesNothing(t *testing.T) {
 	testkit.Long(t)
 	for _, keys := range [][][]byte{nil, {clusterKey(1)}} {
 		for _, tt := range []struct {
-			what, name, ip string
-			after          time.Duration
+			what     string
+			name, ip string        // of y
+			after    time.Duration // from the crash until y starts
 		}{
 			{"while it counts as alive", "y", "10.0.0.3", 0},
 			{"while it gets gossip", "y", "10.0.0.3", 5 * time.Second},
@@ -23,21 +27,23 @@ func TestReusedAddressMergesNothing(t *testing.T) {
 			{"of a seed", "y", "10.0.0.1", 5 * time.Second},
 		} {
 			t.Run(fmt.Sprint(tt.what, "/", len(keys)), func(t *testing.T) {
-				withNetwork(t, func(r *testNetwork) {
-					r.keys = keys
-					a, b, c := r.startThreeNodes()
-					x := r.start("x", "10.0.1.1", 11)
-					crashed, survivor := c, uint64(1)
+				withNetwork(t, func(env *testNetwork) {
+					env.keys = keys
+					a, b, c := env.startThreeNodes()
+					x := env.start("x", "10.0.1.1", idX)
+
+					crashed, survivor := c, uint64(idA)
 					if tt.ip == a.ip {
-						crashed, survivor = a, 3
+						crashed, survivor = a, idC
 					}
 					crashed.host.Crash()
 					time.Sleep(tt.after)
-					y := r.start(tt.name, tt.ip, 12, x.ip)
-					r.start("d", "10.0.0.4", 4, b.ip) // gives the cluster something to gossip about
+					y := env.start(tt.name, tt.ip, idY, x.ip)
+					env.start("d", "10.0.0.4", idD, b.ip) // gives the cluster something to gossip about
 					time.Sleep(12 * time.Second)
-					if !b.linkedTo(survivor, 4) || !x.linkedTo(12) || len(y.Members()) != 2 {
-						r.Errorf("got the members %v and %v, want two separate clusters", b.Members(), y.Members())
+
+					if !b.linkedTo(survivor, idD) || !x.linkedTo(idY) || len(y.Members()) != 2 {
+						env.Errorf("got the members %v and %v, want two separate clusters", b.Members(), y.Members())
 					}
 				})
 			})
@@ -48,34 +54,37 @@ func TestReusedAddressMergesNothing(t *testing.T) {
 // A restarted node does not join another cluster that now has one of its seed addresses, although it
 // remembers no member there.
 func TestRestartedNodeAvoidsReusedSeed(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
+	withNetwork(t, func(env *testNetwork) {
+		const idSecondB, idSecondA, idThirdA, idBridge = 4, 5, 6, 20
 		seeds := []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}
-		a, b, c := r.start("a", seeds[0], 1, seeds...), r.start("b", seeds[1], 2, seeds...), r.start("c", seeds[2], 3, seeds...)
-		x := r.start("x", "10.0.1.1", 11)
-		r.waitFor(5*time.Second, "all nodes are linked", func() bool { return a.linkedTo(2, 3) && b.linkedTo(1, 3) })
+		a, b, c := env.start("a", seeds[0], idA, seeds...), env.start("b", seeds[1], idB, seeds...), env.start("c", seeds[2], idC, seeds...)
+		x := env.start("x", "10.0.1.1", idX)
+		env.waitFor(5*time.Second, "all nodes are linked", func() bool { return a.linkedTo(idB, idC) && b.linkedTo(idA, idC) })
+
+		// y takes c's address. Then b and a restart, so neither remembers c.
 		c.kill()
-		y := r.start("y", c.ip, 12, x.ip)
+		y := env.start("y", c.ip, idY, x.ip)
 		time.Sleep(10 * time.Second)
 		b.kill()
-		b = r.start("b", b.ip, 4, seeds...)
+		b = env.start("b", b.ip, idSecondB, seeds...)
 		time.Sleep(10 * time.Second)
 		a.kill()
-		a = r.start("a", a.ip, 5, seeds...)
+		a = env.start("a", a.ip, idSecondA, seeds...)
 		time.Sleep(10 * time.Second)
-		if !a.linkedTo(4) || !y.linkedTo(11) {
-			r.Fatalf("got the members %v and %v, want two separate clusters", a.Members(), y.Members())
+		if !a.linkedTo(idSecondB) || !y.linkedTo(idX) {
+			env.Fatalf("got the members %v and %v, want two separate clusters", a.Members(), y.Members())
 		}
 		if a.log.warnings("another cluster") != 1 {
-			r.Errorf("want 1 warning about another cluster, got:\n%s", a.log)
+			env.Errorf("want 1 warning about another cluster, got:\n%s", a.log)
 		}
 
-		// Joining from the other side is deliberate.
-		r.start("bridge", "10.0.2.1", 20, x.ip, a.ip)
-		r.waitFor(10*time.Second, "the clusters are joined", func() bool { return a.linkedTo(4, 11, 12, 20) })
+		// A node with a seed in each cluster merges them on purpose. After that, y is a valid seed for a.
+		env.start("bridge", "10.0.2.1", idBridge, x.ip, a.ip)
+		env.waitFor(10*time.Second, "the clusters are joined", func() bool { return a.linkedTo(idSecondB, idX, idY, idBridge) })
 		a.kill()
 		b.kill()
-		a = r.start("a", a.ip, 6, seeds...)
-		r.waitFor(10*time.Second, "the seed is accepted again", func() bool { return a.linkedTo(11, 12, 20) })
+		a = env.start("a", a.ip, idThirdA, seeds...)
+		env.waitFor(10*time.Second, "the seed is accepted again", func() bool { return a.linkedTo(idX, idY, idBridge) })
 	})
 }
 
@@ -84,42 +93,46 @@ func TestRestartedNodeAvoidsReusedSeed(t *testing.T) {
 func TestStaleNameMergesNothing(t *testing.T) {
 	for name, tt := range map[string]struct {
 		otherSeed, otherLabel string
-		joins                 bool
+		newPod                bool // another pod starts in the first namespace, and gets the stale answer
 	}{
-		"other label":               {otherSeed: "pods", otherLabel: "there", joins: false},
-		"other label and a new pod": {otherSeed: "pods", otherLabel: "there", joins: true},
-		"same name with other seed": {otherSeed: "others", otherLabel: "", joins: false},
+		"other label":               {otherSeed: "pods", otherLabel: "there", newPod: false},
+		"other label and a new pod": {otherSeed: "pods", otherLabel: "there", newPod: true},
+		"same name with other seed": {otherSeed: "others", otherLabel: "", newPod: false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withNetwork(t, func(r *testNetwork) {
+			withNetwork(t, func(env *testNetwork) {
 				here, there := &fakeResolver{}, &fakeResolver{}
 				labels := map[*fakeResolver]string{there: tt.otherLabel}
 				pod := func(dns *fakeResolver, seed, name, ip string, incarnation uint64) *node {
-					n := &node{host: r.net.Host(ip), ip: ip, log: &logBuffer{}}
-					return r.open(n, Config{
+					n := &node{host: env.net.Host(ip), ip: ip, log: &logBuffer{}}
+					return env.open(n, Config{
 						Name: name, Incarnation: incarnation, Join: []string{"dns+" + seed + ":7946"}, Resolver: dns,
 						Transport: n.host, Logger: n.log.logger(), Change: n.recordEvent, Label: labels[dns],
 					})
 				}
+
 				here.set("pods", "10.0.0.1", "10.0.0.2")
 				there.set(tt.otherSeed, "10.0.1.1")
-				a, b := pod(here, "pods", "p0", "10.0.0.1", 1), pod(here, "pods", "p1", "10.0.0.2", 2)
-				x := pod(there, tt.otherSeed, "p0", "10.0.1.1", 11)
-				r.waitFor(5*time.Second, "the pods are linked", func() bool { return a.linkedTo(2) && b.linkedTo(1) })
+				a, b := pod(here, "pods", "p0", "10.0.0.1", idA), pod(here, "pods", "p1", "10.0.0.2", idB)
+				x := pod(there, tt.otherSeed, "p0", "10.0.1.1", idX)
+				env.waitFor(5*time.Second, "the pods are linked", func() bool { return a.linkedTo(idB) && b.linkedTo(idA) })
+
+				// b's address moves to the other namespace, while the first one's DNS still lists it.
 				b.kill()
 				there.set(tt.otherSeed, x.ip, b.ip)
-				r.net.Cut(x.ip, b.ip) // so the new pod has not joined its own cluster
-				y := pod(there, tt.otherSeed, "p1", b.ip, 12)
+				env.net.Cut(x.ip, b.ip) // so the new pod has not joined its own cluster
+				y := pod(there, tt.otherSeed, "p1", b.ip, idY)
 				var want []uint64
-				if tt.joins {
-					pod(here, "pods", "p2", "10.0.0.3", 3)
-					want = []uint64{3}
+				if tt.newPod {
+					pod(here, "pods", "p2", "10.0.0.3", idC)
+					want = []uint64{idC}
 				}
 				time.Sleep(10 * time.Second)
-				r.net.Heal()
+				env.net.Heal()
 				time.Sleep(10 * time.Second)
-				if !a.linkedTo(want...) || !y.linkedTo(11) {
-					r.Errorf("got the members %v and %v, want two separate clusters", a.Members(), y.Members())
+
+				if !a.linkedTo(want...) || !y.linkedTo(idX) {
+					env.Errorf("got the members %v and %v, want two separate clusters", a.Members(), y.Members())
 				}
 			})
 		})
@@ -130,33 +143,35 @@ func TestStaleNameMergesNothing(t *testing.T) {
 // another peer.
 func TestSurvivorAcceptsReplacement(t *testing.T) {
 	for _, ips := range [][]string{{"10.0.0.1", "10.0.0.2", "10.0.0.3"}, {"127.0.0.1", "127.0.0.2", "127.0.0.3"}} {
-		withNetwork(t, func(r *testNetwork) {
+		withNetwork(t, func(env *testNetwork) {
 			dns := &fakeResolver{}
 			dns.set("pods", ips[0], ips[1])
 			start := func(i int) *node {
-				return r.startWithConfig(ips[i], uint64(i+1), Config{Bind: ips[i] + ":7946", Join: []string{"dns+pods:7946"}, Resolver: dns})
+				return env.startWithConfig(ips[i], uint64(i+1), Config{Bind: ips[i] + ":7946", Join: []string{"dns+pods:7946"}, Resolver: dns})
 			}
 			a, b := start(0), start(1)
-			r.waitFor(5*time.Second, "the pods are linked", func() bool { return a.linkedTo(2) })
-			b.Close(r.Context())
+			env.waitFor(5*time.Second, "the pods are linked", func() bool { return a.linkedTo(idB) })
+
+			b.Close(env.Context())
 			dns.set("pods", ips[0])
 			time.Sleep(8 * time.Second)
+
 			dns.set("pods", ips[0], ips[2])
 			c := start(2)
-			r.waitFor(100*time.Millisecond, "the replacement joins", func() bool { return c.linkedTo(1) })
+			env.waitFor(100*time.Millisecond, "the replacement joins", func() bool { return c.linkedTo(idA) })
 		})
 	}
 }
 
 // Another loopback address with this node's port is a peer that has not started yet.
 func TestLoopbackPeerIsNotSelf(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
+	withNetwork(t, func(env *testNetwork) {
 		dns := &fakeResolver{}
 		dns.set("pods", "127.0.0.1", "127.0.0.2")
-		r.net.Host("127.0.0.2")
-		r.startWithConfig("127.0.0.1", 1, Config{
+		env.net.Host("127.0.0.2")
+		env.startWithConfig("127.0.0.1", idA, Config{
 			Bind: "127.0.0.1:7946", Join: []string{"dns+pods:7946"}, Resolver: dns,
-			SelfSeeded: func() { r.Error("SelfSeeded was called, want the node to keep waiting for its peer") },
+			SelfSeeded: func() { env.Error("SelfSeeded was called, want the node to keep waiting for its peer") },
 		})
 		time.Sleep(5 * time.Second)
 	})
@@ -171,20 +186,22 @@ func TestReplacedSeedsAreFound(t *testing.T) {
 		"longer list": {[]string{"s1:7946"}, []string{"s1:7946"}, []string{"s1:7946", "s2:7946"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withNetwork(t, func(r *testNetwork) {
+			withNetwork(t, func(env *testNetwork) {
 				dns := &fakeResolver{}
 				dns.set("s1", "10.0.0.1")
 				dns.set("s2", "10.0.0.2")
 				dns.set("all", "10.0.0.1", "10.0.0.2")
-				s1 := r.startWithConfig("10.0.0.1", 1, Config{Join: tt.before, Resolver: dns})
-				s2 := r.startWithConfig("10.0.0.2", 2, Config{Join: tt.before, Resolver: dns})
-				worker := r.startWithConfig("10.0.0.3", 3, Config{Join: tt.worker, Resolver: dns})
-				r.waitFor(5*time.Second, "all nodes are linked", func() bool { return worker.linkedTo(1, 2) })
+				const idS1, idS2, idWorker, idNewS1, idNewS2 = 1, 2, 3, 4, 5
+				s1 := env.startWithConfig("10.0.0.1", idS1, Config{Join: tt.before, Resolver: dns})
+				s2 := env.startWithConfig("10.0.0.2", idS2, Config{Join: tt.before, Resolver: dns})
+				worker := env.startWithConfig("10.0.0.3", idWorker, Config{Join: tt.worker, Resolver: dns})
+				env.waitFor(5*time.Second, "all nodes are linked", func() bool { return worker.linkedTo(idS1, idS2) })
+
 				s1.kill()
 				s2.kill()
-				r.startWithConfig(s1.ip, 4, Config{Join: tt.after, Resolver: dns})
-				r.startWithConfig(s2.ip, 5, Config{Join: tt.after, Resolver: dns})
-				r.waitFor(10*time.Second, "the seeds are found", func() bool { return worker.linkedTo(4, 5) })
+				env.startWithConfig(s1.ip, idNewS1, Config{Join: tt.after, Resolver: dns})
+				env.startWithConfig(s2.ip, idNewS2, Config{Join: tt.after, Resolver: dns})
+				env.waitFor(10*time.Second, "the seeds are found", func() bool { return worker.linkedTo(idNewS1, idNewS2) })
 			})
 		})
 	}
@@ -192,30 +209,37 @@ func TestReplacedSeedsAreFound(t *testing.T) {
 
 // A partition heals even if node a's seed has crashed, and every node on the other side has been replaced.
 func TestPartitionHealsAfterReplacements(t *testing.T) {
+	const idSeed, idE, idF = 2, 5, 6
 	for _, together := range []bool{false, true} {
-		withNetwork(t, func(r *testNetwork) {
-			c := r.start("c", "10.0.0.3", 3, "10.0.0.4")
-			d := r.start("d", "10.0.0.4", 4, "10.0.0.3")
-			seed := r.start("seed", "10.0.0.2", 2, c.ip)
-			a := r.start("a", "10.0.0.1", 1, seed.ip)
-			r.waitFor(10*time.Second, "all nodes are linked", func() bool { return a.linkedTo(2, 3, 4) && c.linkedTo(1, 2, 4) && d.linkedTo(1, 2, 3) })
+		withNetwork(t, func(env *testNetwork) {
+			c := env.start("c", "10.0.0.3", idC, "10.0.0.4")
+			d := env.start("d", "10.0.0.4", idD, "10.0.0.3")
+			seed := env.start("seed", "10.0.0.2", idSeed, c.ip)
+			a := env.start("a", "10.0.0.1", idA, seed.ip)
+			env.waitFor(10*time.Second, "all nodes are linked", func() bool {
+				return a.linkedTo(idSeed, idC, idD) && c.linkedTo(idA, idSeed, idD) && d.linkedTo(idA, idSeed, idC)
+			})
+
 			seed.kill()
-			r.net.Split(a.ip)
+			env.net.Split(a.ip)
 			time.Sleep(5 * time.Second)
+
+			// e and f replace c and d: together with the same seeds, or one by one with different seeds.
 			c.kill()
 			if together {
 				d.kill()
-				r.start("e", c.ip, 5, d.ip)
-				r.start("f", d.ip, 6, c.ip)
+				env.start("e", c.ip, idE, d.ip)
+				env.start("f", d.ip, idF, c.ip)
 			} else {
-				e := r.start("e", c.ip, 5, d.ip, "10.0.0.8")
-				r.waitFor(5*time.Second, "the first is replaced", func() bool { return e.linkedTo(4) })
+				e := env.start("e", c.ip, idE, d.ip, "10.0.0.8")
+				env.waitFor(5*time.Second, "the first is replaced", func() bool { return e.linkedTo(idD) })
 				d.kill()
-				r.start("f", d.ip, 6, c.ip, "10.0.0.9")
+				env.start("f", d.ip, idF, c.ip, "10.0.0.9")
 			}
 			time.Sleep(5 * time.Second)
-			r.net.Heal()
-			r.waitFor(20*time.Second, "the partition heals", func() bool { return a.linkedTo(5, 6) })
+
+			env.net.Heal()
+			env.waitFor(20*time.Second, "the partition heals", func() bool { return a.linkedTo(idE, idF) })
 		})
 	}
 }

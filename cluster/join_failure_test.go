@@ -12,12 +12,12 @@ import (
 )
 
 // withAndWithoutKey runs f in two subtests, one for a plaintext cluster and one for an encrypted cluster.
-func withAndWithoutKey(t *testing.T, f func(r *testNetwork)) {
+func withAndWithoutKey(t *testing.T, f func(env *testNetwork)) {
 	for name, keys := range map[string][][]byte{"plaintext": nil, "encrypted": {clusterKey(1)}} {
 		t.Run(name, func(t *testing.T) {
-			withNetwork(t, func(r *testNetwork) {
-				r.keys = keys
-				f(r)
+			withNetwork(t, func(env *testNetwork) {
+				env.keys = keys
+				f(env)
 			})
 		})
 	}
@@ -25,14 +25,14 @@ func withAndWithoutKey(t *testing.T, f func(r *testNetwork)) {
 
 // serve runs server on the gossip port of ip until the test ends. It then waits for server to
 // return, because time stops when the test does, and a sleeping server would never wake.
-func (r *testNetwork) serve(ip string, server func(net.Listener)) {
-	ln, err := r.net.Host(ip).Listen(":7946")
+func (env *testNetwork) serve(ip string, server func(net.Listener)) {
+	ln, err := env.net.Host(ip).Listen(":7946")
 	if err != nil {
-		r.Fatal(err)
+		env.Fatal(err)
 	}
 	var running sync.WaitGroup
 	running.Go(func() { server(ln) })
-	r.Cleanup(func() {
+	env.Cleanup(func() {
 		ln.Close()
 		running.Wait()
 	})
@@ -48,20 +48,20 @@ func replyAndClose(ln net.Listener, reply string) {
 	}
 }
 
-// startWithDNSSeed opens node 1, whose seed is the name "pods" in dns.
-func (r *testNetwork) startWithDNSSeed(dns *fakeResolver) *node {
-	n := &node{host: r.net.Host("10.0.0.1"), ip: "10.0.0.1", log: &logBuffer{}}
-	return r.open(n, Config{
-		Name: "a", Incarnation: 1, Label: "test", Join: []string{"dns+pods:7946"}, Resolver: dns, Keys: r.keys,
+// startWithDNSSeed opens node a, whose seed is the name "pods" in dns.
+func (env *testNetwork) startWithDNSSeed(dns *fakeResolver) *node {
+	n := &node{host: env.net.Host("10.0.0.1"), ip: "10.0.0.1", log: &logBuffer{}}
+	return env.open(n, Config{
+		Name: "a", Incarnation: 1, Label: "test", Join: []string{"dns+pods:7946"}, Resolver: dns, Keys: env.keys,
 		Transport: n.host, Logger: n.log.logger(), Change: n.recordEvent,
 	})
 }
 
 // checkWarnings checks that n has logged exactly want warnings, and that each contains all the words.
-func (r *testNetwork) checkWarnings(n *node, want int, words ...string) {
-	r.Helper()
+func (env *testNetwork) checkWarnings(n *node, want int, words ...string) {
+	env.Helper()
 	if n.log.warnings() != want || n.log.warnings(words...) != want {
-		r.Errorf("want %d warnings with %q, got:\n%s", want, words, n.log)
+		env.Errorf("want %d warnings with %q, got:\n%s", want, words, n.log)
 	}
 }
 
@@ -71,15 +71,15 @@ func TestSeedOnAnotherPort(t *testing.T) {
 		"an HTTP port":     func(ln net.Listener) { http.Serve(ln, http.NotFoundHandler()) },
 		"another protocol": func(ln net.Listener) { replyAndClose(ln, "\x00\x00\x00\x04\x00\x00\x00\x00\x00") }, // as gRPC does
 	} {
-		withAndWithoutKey(t, func(r *testNetwork) {
-			r.serve("10.0.0.2", serve)
+		withAndWithoutKey(t, func(env *testNetwork) {
+			env.serve("10.0.0.2", serve)
 			dns := &fakeResolver{}
 			dns.set("pods", "10.0.0.2", "10.0.0.3", "10.0.0.4") // silent addresses must not hide the cause
-			a := r.startWithDNSSeed(dns)
+			a := env.startWithDNSSeed(dns)
 			time.Sleep(dialTimeout + time.Second)
-			r.checkWarnings(a, 1, "wrong port", want, "10.0.0.2:7946")
+			env.checkWarnings(a, 1, "wrong port", want, "10.0.0.2:7946")
 			if got := a.SeedFailure(); !strings.Contains(got, want) || strings.Contains(got, "TLS") {
-				r.Errorf("got the failure %q, want %q", got, want)
+				env.Errorf("got the failure %q, want %q", got, want)
 			}
 		})
 	}
@@ -87,34 +87,38 @@ func TestSeedOnAnotherPort(t *testing.T) {
 
 // A seed that closes the stream without a response, as a stopping node does, has not rejected this node.
 func TestStoppingSeedIsNoRejection(t *testing.T) {
-	withAndWithoutKey(t, func(r *testNetwork) {
-		r.serve("10.0.0.2", func(ln net.Listener) { replyAndClose(ln, "") })
-		a := r.start("a", "10.0.0.1", 1, "10.0.0.2")
+	withAndWithoutKey(t, func(env *testNetwork) {
+		env.serve("10.0.0.2", func(ln net.Listener) { replyAndClose(ln, "") })
+		a := env.start("a", "10.0.0.1", idA, "10.0.0.2")
 		time.Sleep(5 * time.Second)
-		r.checkWarnings(a, 0)
+		env.checkWarnings(a, 0)
 		if got := a.Diagnose().Rejection; got != "" || strings.Contains(a.SeedFailure(), "label") {
-			r.Errorf("got the rejection %q and the failure %q, want no rejection and no mention of the label", got, a.SeedFailure())
+			env.Errorf("got the rejection %q and the failure %q, want no rejection and no mention of the label", got, a.SeedFailure())
 		}
 	})
 }
 
 func TestPeerThatStopsBeforeItsPreambleCausesNoWarning(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		r.keys = [][]byte{clusterKey(1)}
-		a, b := r.start("a", "10.0.0.1", 1), r.start("b", "10.0.0.2", 2)
-		conn, err := b.host.Dial(r.Context(), a.Addr())
+	withNetwork(t, func(env *testNetwork) {
+		env.keys = [][]byte{clusterKey(1)}
+		a, b := env.start("a", "10.0.0.1", idA), env.start("b", "10.0.0.2", idB)
+
+		// b completes the TLS handshake of a link, and closes it.
+		conn, err := b.host.Dial(env.Context(), a.Addr())
 		if err != nil {
-			r.Fatal(err)
+			env.Fatal(err)
 		}
 		if _, err := b.wire.links.dial(conn, tlsLinkByte); err != nil {
-			r.Fatal(err)
+			env.Fatal(err)
 		}
 		conn.Close()
 		time.Sleep(time.Second)
-		r.checkWarnings(a, 0)
+		env.checkWarnings(a, 0)
 	})
 }
 
+// A seed that does not resolve or respond causes a warning only after staleTime (50 s). If it resolves and
+// the node has had a peer, that takes replaceTime (5 min).
 func TestSilentSeedIsAWarningOnlyIfItLasts(t *testing.T) {
 	for name, tt := range map[string]struct {
 		listed []string      // the addresses of the seed's name
@@ -130,17 +134,18 @@ func TestSilentSeedIsAWarningOnlyIfItLasts(t *testing.T) {
 			if tt.quiet > time.Minute {
 				testkit.Sweep(t)
 			}
-			withNetwork(t, func(r *testNetwork) {
+			withNetwork(t, func(env *testNetwork) {
 				dns := &fakeResolver{}
 				dns.set("pods", tt.listed...)
-				a := r.startWithDNSSeed(dns)
+				a := env.startWithDNSSeed(dns)
 				if tt.member {
-					r.start("b", "10.0.0.2", 2, a.ip)
+					env.start("b", "10.0.0.2", idB, a.ip)
 				}
+
 				time.Sleep(tt.quiet)
-				r.checkWarnings(a, 0)
+				env.checkWarnings(a, 0)
 				time.Sleep(15 * time.Second)
-				r.checkWarnings(a, 1, "dns+pods")
+				env.checkWarnings(a, 1, "dns+pods")
 			})
 		})
 	}
@@ -150,14 +155,14 @@ func TestSilentSeedIsAWarningOnlyIfItLasts(t *testing.T) {
 // seed joins this node, so no attempt to join the seed ever succeeds.
 func TestSeedOutagesDoNotAddUp(t *testing.T) {
 	testkit.Sweep(t)
-	withNetwork(t, func(r *testNetwork) {
-		r.net.Host("10.0.0.2")
-		a := r.start("a", "10.0.0.1", 1, "10.0.0.2")
+	withNetwork(t, func(env *testNetwork) {
+		env.net.Host("10.0.0.2")
+		a := env.start("a", "10.0.0.1", idA, "10.0.0.2")
 		time.Sleep(5 * time.Second)
-		b := r.start("b", "10.0.0.2", 2, a.ip)
+		b := env.start("b", "10.0.0.2", idB, a.ip)
 		time.Sleep(5 * time.Minute)
-		b.Close(r.Context())
+		b.Close(env.Context())
 		time.Sleep(90 * time.Second)
-		r.checkWarnings(a, 0)
+		env.checkWarnings(a, 0)
 	})
 }

@@ -20,6 +20,7 @@ func TestWarningsAboutManyAddressesAreBounded(t *testing.T) {
 		if got := log.warnings(msgUndecryptable); got < 1 || got > 2*maxWarnings {
 			t.Errorf("%d warnings, want 1 to %d", got, 2*maxWarnings)
 		}
+
 		time.Sleep(time.Hour)
 		f.log("10.0.0.7", "outgoing link timed out")
 		if got := log.warnings("peer=10.0.0.7"); got != 1 {

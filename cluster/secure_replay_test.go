@@ -74,61 +74,73 @@ func (c *recordedConn) Read(b []byte) (int, error) {
 
 // Recorded link and membership streams cannot be read or replayed, whole or truncated.
 func TestReplay(t *testing.T) {
-	withNetwork(t, func(r *testNetwork) {
-		r.keys = [][]byte{clusterKey(1)}
-		a := r.start("a", "10.0.0.1", 1)
-		b := &node{host: r.net.Host("10.0.0.2"), ip: "10.0.0.2", log: &logBuffer{}}
+	withNetwork(t, func(env *testNetwork) {
+		env.keys = [][]byte{clusterKey(1)}
+		a := env.start("a", "10.0.0.1", idA)
+		b := &node{host: env.net.Host("10.0.0.2"), ip: "10.0.0.2", log: &logBuffer{}}
 		recorder := &recordingTransport{Transport: b.host}
-		r.open(b, Config{
-			Name: "b", Incarnation: 2, Label: "test", Bind: ":7946", Join: []string{a.Addr()}, Keys: r.keys,
+		env.open(b, Config{
+			Name: "b", Incarnation: 2, Label: "test", Bind: ":7946", Join: []string{a.Addr()}, Keys: env.keys,
 			Transport: recorder, Logger: b.log.logger(), Change: b.recordEvent, Frame: b.recordFrame,
 		})
-		r.waitFor(5*time.Second, "a and b are linked", func() bool { return a.linkedTo(2) && b.linkedTo(1) })
+		env.waitFor(5*time.Second, "a and b are linked", func() bool { return a.linkedTo(idB) && b.linkedTo(idA) })
+
+		// Record b's streams until it leaves, and wait until a has forgotten it.
 		const secret = "a frame that nobody else should read"
-		b.Send(1, []byte(secret))
-		r.waitFor(time.Second, "the frame arrives", func() bool { return len(a.receivedFrames()) == 1 })
-		b.Redial(1)
+		b.Send(idA, []byte(secret))
+		env.waitFor(time.Second, "the frame arrives", func() bool { return len(a.receivedFrames()) == 1 })
+		b.Redial(idA)
 		time.Sleep(10 * time.Second)
-		b.Close(r.Context())
-		r.waitFor(time.Second, "b is gone", func() bool { return a.memberState(2) == "left" })
+		b.Close(env.Context())
+		env.waitFor(time.Second, "b is gone", func() bool { return a.memberState(idB) == "left" })
 		time.Sleep(2 * time.Minute)
 		a.clearRecorded()
+
+		// Replay each stream from another host.
 		kinds := map[byte]int{}
 		for _, c := range recorder.conns {
 			written := c.written.String()
-			if written[0] == addressedByte {
+			if written[0] == addressedByte { // a header that names the receiver precedes the stream's kind
 				kinds[written[addressSize]]++
 			} else {
 				kinds[written[0]]++
 			}
 			if strings.Contains(written, secret) || strings.Contains(written, "test") {
-				r.Errorf("got plaintext in the recorded stream %q, want the frame and label encrypted", written)
+				env.Errorf("got plaintext in the recorded stream %q, want the frame and label encrypted", written)
 			}
 			for _, s := range []string{written, written[:len(written)/2], written[1:]} {
-				sendRaw(r, a.Addr(), s)
+				sendRaw(env, a.Addr(), s)
 			}
 		}
 		if kinds[tlsLinkByte] < 2 || kinds[tlsMembershipByte] < 2 || len(kinds) != 2 {
-			r.Errorf("got streams by first byte %v, want at least 2 each for TLS links and TLS membership, and no others", kinds)
+			env.Errorf("got streams by first byte %v, want at least 2 each for TLS links and TLS membership, and no others", kinds)
 		}
+
 		time.Sleep(time.Minute)
 		if peers, streams := a.retained(); len(a.receivedFrames()) != 0 || len(a.eventLog()) != 0 || len(a.Members()) != 1 || peers+streams != 0 {
-			r.Errorf("after the replay, got frames %v, events %v, %d peers and %d streams, want none", a.receivedFrames(), a.eventLog(), peers, streams)
+			env.Errorf("after the replay, got frames %v, events %v, %d peers and %d streams, want none", a.receivedFrames(), a.eventLog(), peers, streams)
 		}
 	})
 }
 
+// noLimit lets runHandshake write or read any number of bytes.
+const noLimit = 0
+
+// The side that encrypter.handshake takes.
+const asClient, asServer = true, false
+
 // runHandshake opens an encrypted link over a pipe. The dialer closes it after writing writeLimit bytes or
-// reading readLimit, where 0 means no limit. It returns the dialer's stream and each side's error.
+// reading readLimit. It returns the dialer's stream and each side's error.
 func runHandshake(t testing.TB, keys *ring, writeLimit, readLimit int) (c *recordedConn, dialErr, acceptErr error) {
 	near, far := net.Pipe()
 	w := &wire{links: linkEncrypter(keys), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, peerLog: newPeerLog((&logBuffer{}).logger())}
 	w.ctx, w.cancel = context.WithCancel(t.Context())
 	defer w.cancel()
-	in := make(chan error, 1)
+
+	accepted := make(chan error, 1)
 	w.onLink = func(conn net.Conn) {
 		_, err := readPreamble(conn)
-		in <- err
+		accepted <- err
 		if err == nil {
 			conn.Write([]byte{byte(answerWelcome)})
 			conn.Read(make([]byte, 1))
@@ -136,12 +148,13 @@ func runHandshake(t testing.TB, keys *ring, writeLimit, readLimit int) (c *recor
 	}
 	go func() {
 		w.route(&wireConn{Conn: far, wire: w, accepted: true})
-		in <- io.ErrUnexpectedEOF // it did not become a link
+		accepted <- io.ErrUnexpectedEOF // it did not become a link
 	}()
+
 	c = &recordedConn{Conn: near, transport: &recordingTransport{writeLimit: writeLimit, readLimit: readLimit}}
 	_, dialErr = greet(c, w.links, preamble{from: 2, to: 1, name: "b"}.encode())
 	near.Close()
-	return c, dialErr, <-in
+	return c, dialErr, <-accepted
 }
 
 // linkEncrypter returns an encrypter for links that uses the keys of r.
@@ -154,7 +167,7 @@ func linkEncrypter(r *ring) *encrypter {
 // A handshake that is truncated at any byte does not open a link.
 func TestTruncatedHandshakeOpensNoLink(t *testing.T) {
 	keys := mustRing(t, clusterKey(1))
-	c, dialErr, acceptErr := runHandshake(t, keys, 0, 0)
+	c, dialErr, acceptErr := runHandshake(t, keys, noLimit, noLimit)
 	if dialErr != nil || acceptErr != nil {
 		t.Fatalf("complete handshake: got %v and %v, want no errors", dialErr, acceptErr)
 	}
@@ -162,14 +175,16 @@ func TestTruncatedHandshakeOpensNoLink(t *testing.T) {
 	if written > maxHello || read > maxHello {
 		t.Errorf("the handshake wrote %d bytes and read %d, want at most %d each", written, read, maxHello)
 	}
+
 	step := testkit.Size(13, 1, 1)
 	for n := written; n > 0; n -= step { // from the end, so that every step tries the last byte
-		if _, dialErr, acceptErr := runHandshake(t, keys, n, 0); dialErr == nil || n < written && acceptErr == nil {
+		if _, dialErr, acceptErr := runHandshake(t, keys, n, noLimit); dialErr == nil || n < written && acceptErr == nil {
 			t.Fatalf("closed after writing %d of %d bytes: got %v and %v, want the handshake to fail", n, written, dialErr, acceptErr)
 		}
 	}
+
 	for n := read - 1; n > 0; n -= step {
-		if _, dialErr, _ := runHandshake(t, keys, 0, n); dialErr == nil {
+		if _, dialErr, _ := runHandshake(t, keys, noLimit, n); dialErr == nil {
 			t.Fatalf("closed after reading %d of %d bytes: the link opened, want an error", n, read)
 		}
 	}
@@ -180,19 +195,20 @@ func TestLinkHandshakeRequiresLinkProtocol(t *testing.T) {
 	keys := mustRing(t, clusterKey(1))
 	for _, proto := range []string{linkProto, membershipProto, ""} {
 		near, far := net.Pipe()
-		in := make(chan error, 1)
+		accepted := make(chan error, 1)
 		go func() {
-			_, err := linkEncrypter(keys).handshake(far, false)
+			_, err := linkEncrypter(keys).handshake(far, asServer)
 			far.Close()
-			in <- err
+			accepted <- err
 		}()
+
 		cfg := keys.config()
 		if proto != "" {
 			cfg.NextProtos = []string{proto}
 		}
 		err := tls.Client(near, cfg).Handshake()
 		near.Close()
-		if acceptErr := <-in; (acceptErr == nil) != (proto == linkProto) {
+		if acceptErr := <-accepted; (acceptErr == nil) != (proto == linkProto) {
 			t.Errorf("%q: got %v (client: %v), want only %q to succeed", proto, acceptErr, err, linkProto)
 		}
 	}
@@ -203,8 +219,8 @@ func TestCloseOfEncryptedStreamDoesNotWait(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		keys := linkEncrypter(mustRing(t, clusterKey(1)))
 		near, far := net.Pipe()
-		go keys.handshake(far, false)
-		s, err := keys.handshake(near, true)
+		go keys.handshake(far, asServer)
+		s, err := keys.handshake(near, asClient)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,12 +18,14 @@ func BenchmarkEncryption(b *testing.B) {
 	frame := make([]byte, 120_000)
 	pause := time.NewTicker(5 * time.Millisecond)
 	defer pause.Stop()
+
 	for b.Loop() {
 		plaintext.send(b, frame)
 		<-pause.C
 		encrypted.send(b, frame)
 		<-pause.C
 	}
+
 	micros := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(b.N) }
 	b.ReportMetric(micros(plaintext.sending), "µs-send-plaintext")
 	b.ReportMetric(micros(plaintext.receiving), "µs-recv-plaintext")
@@ -46,20 +48,22 @@ func newTimedStream(b *testing.B, s *encrypter) *timedStream {
 		b.Fatal(err)
 	}
 	defer ln.Close()
+
 	accepted := make(chan net.Conn)
 	go func() {
 		conn, err := ln.Accept()
 		if err == nil && s != nil {
-			conn, err = s.handshake(conn, false)
+			conn, err = s.handshake(conn, asServer)
 		}
 		if err != nil {
 			b.Error(err)
 		}
 		accepted <- conn
 	}()
+
 	near, err := net.Dial("tcp", ln.Addr().String())
 	if err == nil && s != nil {
-		near, err = s.handshake(near, true)
+		near, err = s.handshake(near, asClient)
 	}
 	if err != nil {
 		b.Fatal(err)
@@ -69,6 +73,7 @@ func newTimedStream(b *testing.B, s *encrypter) *timedStream {
 		near.Close()
 		far.Close()
 	})
+
 	c := &timedStream{w: newFrameWriter(near, writeTimeout), receiverTime: make(chan time.Duration)}
 	go c.receive(far)
 	c.lastReceiverTime = <-c.receiverTime

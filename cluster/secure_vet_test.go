@@ -41,34 +41,37 @@ func (c tappedConn) WriteTo(b []byte, to net.Addr) (int, error) {
 // packet needs no key, and memberlist would then read the last byte as a padding length and panic.
 func TestLegacyEncryptedPacketIsDropped(t *testing.T) {
 	for _, label := range []string{"", "test"} {
-		withNetwork(t, func(r *testNetwork) {
-			tap := packetTap{r.net.Host("10.0.0.1"), make(chan []byte, 100)}
+		withNetwork(t, func(env *testNetwork) {
+			tap := packetTap{env.net.Host("10.0.0.1"), make(chan []byte, 100)}
 			a := &node{log: &logBuffer{}}
-			r.open(a, Config{Name: "a", Incarnation: 1, Label: label, Bind: ":7946", Transport: tap, Keys: [][]byte{clusterKey(1)}, Logger: a.log.logger(), Change: a.recordEvent})
+			env.open(a, Config{Name: "a", Incarnation: 1, Label: label, Bind: ":7946", Transport: tap, Keys: [][]byte{clusterKey(1)}, Logger: a.log.logger(), Change: a.recordEvent})
 			b := &node{log: &logBuffer{}}
-			r.open(b, Config{Name: "b", Incarnation: 2, Label: label, Bind: ":7946", Transport: r.net.Host("10.0.0.2"), Keys: [][]byte{clusterKey(1)}, Join: []string{"10.0.0.1:7946"}, Logger: b.log.logger(), Change: b.recordEvent})
-			r.waitFor(5*time.Second, "a and b are linked", func() bool { return a.linkedTo(2) && b.linkedTo(1) })
+			env.open(b, Config{Name: "b", Incarnation: 2, Label: label, Bind: ":7946", Transport: env.net.Host("10.0.0.2"), Keys: [][]byte{clusterKey(1)}, Join: []string{"10.0.0.1:7946"}, Logger: b.log.logger(), Change: b.recordEvent})
+			env.waitFor(5*time.Second, "a and b are linked", func() bool { return a.linkedTo(idB) && b.linkedTo(idA) })
 			time.Sleep(5 * time.Second)
-			nonMember, err := r.net.Host("10.9.9.9").ListenPacket(":1")
+
+			// Replay a's packets to b, with the legacy version.
+			nonMember, err := env.net.Host("10.9.9.9").ListenPacket(":1")
 			if err != nil {
-				r.Fatal(err)
+				env.Fatal(err)
 			}
 			defer nonMember.Close()
-			versionAt := addressSize
+			versionAt := addressSize // after the header that names the receiver
 			if label != "" {
-				versionAt += 2 + len(label)
+				versionAt += 2 + len(label) // labelByte, a length byte and the label
 			}
 			for len(tap.packets) > 0 {
 				p := <-tap.packets
 				if p[versionAt] != newForm {
-					r.Fatalf("got encryption version %d, want %d", p[versionAt], newForm)
+					env.Fatalf("got encryption version %d, want %d", p[versionAt], newForm)
 				}
 				p[versionAt] = oldForm
 				nonMember.WriteTo(p, net.UDPAddrFromAddrPort(b.wire.advertise))
 			}
 			time.Sleep(time.Second)
-			if b.log.warnings("no cluster key can decrypt", "peer=10.9.9.9") != 1 || b.log.warnings() != 1 || !b.linkedTo(1) {
-				r.Errorf("label %q: got the events %v, want an open link and only one warning, about decryption:\n%s", label, b.eventLog(), b.log)
+
+			if b.log.warnings("no cluster key can decrypt", "peer=10.9.9.9") != 1 || b.log.warnings() != 1 || !b.linkedTo(idA) {
+				env.Errorf("label %q: got the events %v, want an open link and only one warning, about decryption:\n%s", label, b.eventLog(), b.log)
 			}
 		})
 	}
@@ -77,24 +80,32 @@ func TestLegacyEncryptedPacketIsDropped(t *testing.T) {
 // A membership stream is rejected if its encryption format is legacy or unknown, or its payload is empty,
 // even though only a peer with the key can send one.
 func TestUnsupportedStreamEncryptionIsRejected(t *testing.T) {
+	// An encrypted stream begins with encryptedMsg, a length in four bytes, and the format's version.
+	const (
+		header      = "\x0a\x00\x00\x00\x40" // 64 bytes follow
+		emptyHeader = "\x0a\x00\x00\x00\x1d" // only encryptionOverhead follows
+
+		legacy, current, unknown = "\x00", "\x01", "\x02"
+	)
 	long := strings.Repeat("x", 64)
 	for _, tt := range []struct {
 		name, input string
 		ok          bool
 	}{
-		{"current format", "\x0a\x00\x00\x00\x40\x01" + long, true},
-		{"with a label", "\xf4\x04test\x0a\x00\x00\x00\x40\x01" + long, true},
+		{"current format", header + current + long, true},
+		{"with a label", labelHeader + header + current + long, true},
 		{"plaintext", "\x06" + long, true}, // memberlist refuses it
-		{"legacy format", "\x0a\x00\x00\x00\x40\x00" + long, false},
-		{"legacy format, with a label", "\xf4\x04test\x0a\x00\x00\x00\x40\x00" + long, false},
-		{"empty payload", "\x0a\x00\x00\x00\x1d\x01" + long, false},
-		{"unknown format", "\x0a\x00\x00\x00\x40\x02" + long, false},
+		{"legacy format", header + legacy + long, false},
+		{"legacy format, with a label", labelHeader + header + legacy + long, false},
+		{"empty payload", emptyHeader + current + long, false},
+		{"unknown format", header + unknown + long, false},
 	} {
 		v := &vetted{Conn: readerConn{Reader: strings.NewReader(tt.input)}}
 		got, err := io.ReadAll(v)
 		if tt.ok != (err == nil) || tt.ok && string(got) != tt.input || !tt.ok && (len(got) > 0 || !errors.Is(err, errOldForm)) {
 			t.Errorf("%s: got %d bytes, %v, want accepted = %v", tt.name, len(got), err, tt.ok)
 		}
+
 		for n := range min(len(tt.input), 12) {
 			v := &vetted{Conn: readerConn{Reader: strings.NewReader(tt.input[:n])}}
 			if got, err := io.ReadAll(v); !strings.HasPrefix(tt.input[:n], string(got)) || err != nil && !errors.Is(err, errOldForm) && !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -123,6 +134,7 @@ func FuzzVetted(f *testing.F) {
 		if len(got) > 0 && !bytes.Equal(got, input) {
 			t.Errorf("got %q, want nothing or %q", got, input)
 		}
+
 		rest, _, err := memberlist.RemoveLabelHeaderFromPacket(input)
 		if err == nil && len(rest) > 0 && rest[0] == oldForm && !isLegacyPacket(input) {
 			t.Errorf("isLegacyPacket(%q) = false, want true", input)

@@ -83,6 +83,7 @@ func checkExchangeAndLeave(t *testing.T, nodes []*Cluster, recorders []*recorder
 	for _, n := range recorders {
 		n.waitFor(t, "links to all others", func() bool { return count(n, LinkUp) >= len(nodes)-1 })
 	}
+
 	for i, from := range nodes {
 		for j, to := range nodes {
 			if i != j && !from.Send(to.Incarnation(), []byte(from.cfg.Name)) {
@@ -96,6 +97,7 @@ func checkExchangeAndLeave(t *testing.T, nodes []*Cluster, recorders []*recorder
 			t.Errorf("%s received its own frame, want only its peers'", nodes[i].cfg.Name)
 		}
 	}
+
 	last := len(nodes) - 1
 	if err := nodes[last].Close(t.Context()); err != nil {
 		t.Errorf("Close: %v", err)
@@ -116,6 +118,7 @@ func TestIPv6Sockets(t *testing.T) {
 		t.Skipf("this machine has no IPv6 loopback: %v", err)
 	}
 	probe.Close()
+
 	var nodes []*Cluster
 	var recorders []*recorder
 	var join []string
@@ -134,19 +137,20 @@ func TestIPv6Sockets(t *testing.T) {
 func TestAdvertise(t *testing.T) {
 	testkit.Long(t)
 	skipIfShort(t)
-	p := newForwarder(t)
+	proxy := newForwarder(t)
 	a, recA := openSocket(t, Config{Name: "a", Incarnation: 1, Bind: "0.0.0.0:0", Advertise: "127.0.0.1"})
-	b, recB := openSocket(t, Config{Name: "b", Incarnation: 2, Bind: "127.0.0.1:0", Advertise: p.addr(), Join: []string{a.Addr()}})
-	p.setTarget(b.wire.ln.Addr().String())
+	b, recB := openSocket(t, Config{Name: "b", Incarnation: 2, Bind: "127.0.0.1:0", Advertise: proxy.addr(), Join: []string{a.Addr()}})
+	proxy.setTarget(b.wire.ln.Addr().String())
 	c, recC := openSocket(t, Config{Name: "c", Incarnation: 3, Bind: "127.0.0.1:0", Join: []string{b.Addr()}})
-	if at := netip.MustParseAddrPort(a.Addr()); at.Addr().String() != "127.0.0.1" || at.Port() == 0 || b.Addr() != p.addr() {
-		t.Errorf("a and b advertise %s and %s, want 127.0.0.1 with a port, and %s", a.Addr(), b.Addr(), p.addr())
+	if at := netip.MustParseAddrPort(a.Addr()); at.Addr().String() != "127.0.0.1" || at.Port() == 0 || b.Addr() != proxy.addr() {
+		t.Errorf("a and b advertise %s and %s, want 127.0.0.1 with a port, and %s", a.Addr(), b.Addr(), proxy.addr())
 	}
+
 	checkExchangeAndLeave(t, []*Cluster{a, c, b}, []*recorder{recA, recC, recB})
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.streams == 0 || p.packets == 0 {
-		t.Errorf("%d streams and %d packets went through the proxy, want some of each", p.streams, p.packets)
+	proxy.mu.Lock()
+	defer proxy.mu.Unlock()
+	if proxy.streams == 0 || proxy.packets == 0 {
+		t.Errorf("%d streams and %d packets went through the proxy, want some of each", proxy.streams, proxy.packets)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 // fakeMachine has the interfaces "name=ip …" and routes to three targets.
 func fakeMachine(interfaces string) machine {
-	routes := map[string]string{"192.0.2.9:1": "192.0.2.1", "[fd00::9]:1": "fd00::1", "127.0.0.1:1": "127.0.0.1"}
+	routes := map[string]string{"192.0.2.9:1": "192.0.2.1", "[fd00::9]:1": "fd00::1", "127.0.0.1:1": "127.0.0.1"} // target: source address
 	m := machine{source: func(target string) netip.Addr {
 		ip, _ := netip.ParseAddr(routes[target])
 		return ip

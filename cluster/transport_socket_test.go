@@ -47,13 +47,14 @@ func testSockets(t *testing.T, keys [][]byte) {
 			}
 		}
 	}
-	await(6, func(e nodeEvent) bool { return e.Kind == LinkUp })
+	const links = 3 * 2 // from each node to both others
+	await(links, func(e nodeEvent) bool { return e.Kind == LinkUp })
 
 	frame := bytes.Repeat([]byte("stint"), size/5)
 	exchange := func() {
 		t.Helper()
 		for i := range 10 {
-			if !nodes[0].Send(uint64(2+i%2), frame) {
+			if !nodes[0].Send(uint64(idB+i%2), frame) { // to b and c in turn
 				t.Fatal("Send = false, want true")
 			}
 		}
@@ -64,7 +65,8 @@ func testSockets(t *testing.T, keys [][]byte) {
 		}
 	}
 	exchange()
-	steps := [][][]byte{{clusterKey(1), clusterKey(2)}, {clusterKey(2), clusterKey(1)}, {clusterKey(2)}}
+
+	steps := rotationSteps()
 	if keys == nil {
 		steps = nil
 	}
@@ -76,6 +78,7 @@ func testSockets(t *testing.T, keys [][]byte) {
 		}
 		exchange()
 	}
+
 	if err := nodes[2].Close(context.Background()); err != nil {
 		t.Errorf("Close: %v", err)
 	}

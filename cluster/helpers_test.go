@@ -16,7 +16,12 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// testNetwork is an in-memory network, and the nodes that a test has opened on it.
+// The incarnations with which tests first start the nodes a, b, c and d. Send, Redial and linkedTo identify a
+// member by its incarnation.
+const idA, idB, idC, idD = 1, 2, 3, 4
+
+// testNetwork is an in-memory network, and the nodes that a test has opened on it. It embeds the test's
+// testing.T.
 type testNetwork struct {
 	*testing.T
 	net   *memnet.Network
@@ -46,70 +51,88 @@ func skipIfShort(t *testing.T) {
 }
 
 // withNetwork runs f in virtual time on a new network, and then stops all its nodes.
-func withNetwork(t *testing.T, f func(r *testNetwork)) {
+func withNetwork(t *testing.T, f func(env *testNetwork)) {
 	testkit.Bubble(t, func(t *testing.T) {
-		r := &testNetwork{T: t, net: memnet.New(testkit.Seed(t))}
+		env := &testNetwork{T: t, net: memnet.New(testkit.Seed(t))}
 		defer func() {
-			for _, n := range r.nodes {
+			for _, n := range env.nodes {
 				n.stop()
 			}
 		}()
-		f(r)
+		f(env)
 	})
 }
 
 // start opens a node at ip, port 7946. Its seeds are IP addresses without a port.
-func (r *testNetwork) start(name, ip string, incarnation uint64, seeds ...string) *node {
-	r.Helper()
-	n := &node{host: r.net.Host(ip), ip: ip, log: &logBuffer{}}
+func (env *testNetwork) start(name, ip string, incarnation uint64, seeds ...string) *node {
+	env.Helper()
+	n := &node{host: env.net.Host(ip), ip: ip, log: &logBuffer{}}
 	cfg := Config{
 		Name: name, Incarnation: incarnation, Label: "test",
-		Bind: ":7946", Transport: n.host, Logger: n.log.logger(), Keys: r.keys,
+		Bind: ":7946", Transport: n.host, Logger: n.log.logger(), Keys: env.keys,
 		Frame: n.recordFrame, Change: n.recordEvent,
 	}
 	for _, s := range seeds {
 		cfg.Join = append(cfg.Join, net.JoinHostPort(s, "7946"))
 	}
-	return r.open(n, cfg)
+	return env.open(n, cfg)
+}
+
+// startWithConfig opens a node at ip, which is also its name. cfg supplies settings such as seeds and a
+// resolver.
+func (env *testNetwork) startWithConfig(ip string, incarnation uint64, cfg Config) *node {
+	n := &node{host: env.net.Host(ip), ip: ip, log: &logBuffer{}}
+	cfg.Name, cfg.Incarnation, cfg.Label = ip, incarnation, "test"
+	cfg.Transport, cfg.Logger, cfg.Change = n.host, n.log.logger(), n.recordEvent
+	return env.open(n, cfg)
 }
 
 // open opens n's Cluster with cfg, and returns n. The node stops when the test ends.
-func (r *testNetwork) open(n *node, cfg Config) *node {
-	r.Helper()
+func (env *testNetwork) open(n *node, cfg Config) *node {
+	env.Helper()
 	c, err := Open(cfg)
 	if err != nil {
-		r.Fatal(err)
+		env.Fatal(err)
 	}
 	n.Cluster = c
-	r.nodes = append(r.nodes, n)
+	env.nodes = append(env.nodes, n)
 	return n
 }
 
 // clusterKey returns a different cluster key for each n.
 func clusterKey(n byte) []byte { return bytes.Repeat([]byte{n}, KeySize) }
 
-// startThreeNodes starts nodes a, b, c with incarnations 1, 2, 3 and waits until each
+// rotationSteps returns the successive key lists that replace key 1 with key 2.
+func rotationSteps() [][][]byte {
+	return [][][]byte{
+		{clusterKey(1), clusterKey(2)}, // accept the new key
+		{clusterKey(2), clusterKey(1)}, // make it the primary key
+		{clusterKey(2)},                // remove the old key
+	}
+}
+
+// startThreeNodes starts nodes a, b and c at 10.0.0.1 to 10.0.0.3, with a as the seed. It waits until each
 // has links to both others.
-func (r *testNetwork) startThreeNodes() (a, b, c *node) {
-	r.Helper()
-	a = r.start("a", "10.0.0.1", 1)
-	b = r.start("b", "10.0.0.2", 2, "10.0.0.1")
-	c = r.start("c", "10.0.0.3", 3, "10.0.0.1")
-	r.waitFor(5*time.Second, "three nodes are linked", func() bool {
-		return a.linkedTo(2, 3) && b.linkedTo(1, 3) && c.linkedTo(1, 2)
+func (env *testNetwork) startThreeNodes() (a, b, c *node) {
+	env.Helper()
+	a = env.start("a", "10.0.0.1", idA)
+	b = env.start("b", "10.0.0.2", idB, "10.0.0.1")
+	c = env.start("c", "10.0.0.3", idC, "10.0.0.1")
+	env.waitFor(5*time.Second, "three nodes are linked", func() bool {
+		return a.linkedTo(idB, idC) && b.linkedTo(idA, idC) && c.linkedTo(idA, idB)
 	})
 	return a, b, c
 }
 
 // waitFor waits in virtual time until cond holds. After limit, it prints each node's events and log, and
 // fails.
-func (r *testNetwork) waitFor(limit time.Duration, what string, cond func() bool) {
-	r.Helper()
+func (env *testNetwork) waitFor(limit time.Duration, what string, cond func() bool) {
+	env.Helper()
 	if !testkit.Poll(limit, func() bool { return testkit.WhenIdle(cond) }) {
-		for _, n := range r.nodes {
-			r.Logf("%s: %v\n%s", n.cfg.Name, n.eventLog(), n.log)
+		for _, n := range env.nodes {
+			env.Logf("%s: %v\n%s", n.cfg.Name, n.eventLog(), n.log)
 		}
-		r.Fatalf("timed out after %v waiting until %s", limit, what)
+		env.Fatalf("timed out after %v waiting until %s", limit, what)
 	}
 }
 
