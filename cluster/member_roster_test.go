@@ -172,6 +172,20 @@ func TestSweep(t *testing.T) {
 		})
 	}
 
+	t.Run("this node's name", func(t *testing.T) {
+		r := newRosterOfA()
+		const older, younger = 2, 3 // incarnations that started before and after this node
+		r.seen(newSighting("a", older, startedFirst, "B"), atSecond(0))
+		r.seen(newSighting("a", younger, startedLate, "C"), atSecond(0))
+		r.lost(older, atSecond(0))
+		r.lost(younger, atSecond(0))
+
+		r.sweep(atSecond(1), forgetAfter)
+		if got, want := describePeers(r), "a/3 dead"; got != want {
+			t.Errorf("got %q, want %q: this node replaces only the older member", got, want)
+		}
+	})
+
 	t.Run("too many dead members", func(t *testing.T) {
 		r := newRosterOfA()
 		for i := range uint64(maxLost + 10) {
