@@ -55,7 +55,7 @@ func (c *cluster) deliver() {
 			kept = append(kept, u)
 			continue
 		}
-		c.tables[u.to].Charge(c.limits[u.to][u.limit], u.hash, c.now, u.Row, 0)
+		c.tables[u.to].Charge(c.limits[u.to][u.limit], u.hash, c.now, u.Row, noDebt)
 	}
 	c.inFlight = kept
 }
@@ -66,59 +66,63 @@ func TestTablesAgree(t *testing.T) {
 		c := &cluster{rnd: rand.New(rand.NewPCG(seed, 11)), now: 1000 * second}
 		rnd := c.rnd
 		defs := []Def{fixed(30, 10*second), sliding(40, 15*second), fixed(1000, 60*second)}
-		for i := range 3 {
+		for node := range 3 {
 			tab := New(Config{Record: keepDeltas})
-			tab.SetWall(1_700_000_000*second + int64(i)*second/4) // clocks differ a little
+			tab.SetWall(1_700_000_000*second + int64(node)*second/4) // clocks differ a little
 			var limits []*Limit
-			for j, d := range defs {
-				limits = append(limits, define(t, tab, string(rune('a'+j)), d))
+			for limit, d := range defs {
+				limits = append(limits, define(t, tab, string(rune('a'+limit)), d))
 			}
 			c.tables, c.limits = append(c.tables, tab), append(c.limits, limits)
 		}
-		type taken struct {
+
+		type allowedTake struct {
 			table, limit int
 			hash         uint64
 			mark         Row
 		}
-		var done []taken
+		var refundable []allowedTake
 		refunded := int64(0)
 		for range 300 {
 			for range 40 {
 				c.now += rnd.Int64N(second / 20)
-				i, j, hash := rnd.IntN(3), rnd.IntN(len(defs)), keyHash(rnd.IntN(4))
-				tab, l := c.tables[i], c.limits[i][j]
+				node, limit, hash := rnd.IntN(3), rnd.IntN(len(defs)), keyHash(rnd.IntN(4))
+				tab, l := c.tables[node], c.limits[node][limit]
 				n := 1 + rnd.Int64N(3)
 				mark := tab.Mark(l, c.now)
 				switch op := rnd.IntN(20); {
 				case op < 13:
 					if tab.Take(l, hash, c.now, n).OK {
 						mark.N = n
-						done = append(done, taken{i, j, hash, mark})
+						refundable = append(refundable, allowedTake{node, limit, hash, mark})
 					}
 				case op < 15:
 					if tab.Hold(l, hash, c.now, n).OK {
 						mark.N = n
-						c.send(i, j, hash, mark)
+						c.send(node, limit, hash, mark) // a hold leaves no delta, so its caller replicates it
 					}
-				case op < 18 && len(done) > 0:
-					k := done[rnd.IntN(len(done))]
-					refunded += c.tables[k.table].Refund(c.limits[k.table][k.limit], k.hash, c.now, k.mark.N, k.mark)
+				case op < 18 && len(refundable) > 0:
+					take := refundable[rnd.IntN(len(refundable))]
+					refunded += c.tables[take.table].Refund(c.limits[take.table][take.limit], take.hash, c.now, take.mark.N, take.mark)
 				case op < 19:
 					refunded += tab.Reset(l, hash, c.now)
 				default:
-					tab.Sweep(c.now, 1, nil)
+					tab.Sweep(c.now, shardCount(1), nil)
 				}
 				c.deliver()
 				if rnd.IntN(4) == 0 {
 					c.flush(rnd.IntN(3))
 				}
 			}
+
+			// Compare the tables after one round in ten.
 			if rnd.IntN(10) > 0 {
 				continue
 			}
 			c.checkConverged(t, seed)
-			done = done[:0]
+			refundable = refundable[:0]
 		}
+
 		if refunded < 100 {
 			t.Errorf("seed %d: refunded %d events, want at least 100", seed, refunded)
 		}
@@ -141,11 +145,13 @@ func (c *cluster) checkConverged(t *testing.T, seed uint64) {
 		c.now += 2 * second
 		c.deliver()
 	}
+
 	for j := range c.limits[0] {
 		for k := range 4 {
 			want := c.tables[0].countAndRemaining(c.limits[0][j], keyHash(k), c.now)
 			for i, tab := range c.tables[1:] {
-				if got := tab.countAndRemaining(c.limits[i+1][j], keyHash(k), c.now-int64(i+1)*second/4); got != want {
+				clockAhead := int64(i+1) * second / 4
+				if got := tab.countAndRemaining(c.limits[i+1][j], keyHash(k), c.now-clockAhead); got != want {
 					t.Fatalf("seed %d: limit %d key %d: table %d has %v, want table 0's %v", seed, j, k, i+1, got, want)
 				}
 			}
@@ -158,7 +164,7 @@ func (c *cluster) checkConverged(t *testing.T, seed uint64) {
 
 // countAndRemaining returns a key's count in the current window, and its remaining events.
 func (t *Table) countAndRemaining(l *Limit, hash uint64, now int64) [2]int64 {
-	left := t.Peek(l, hash, now, 0).Remaining
+	left := t.remaining(l, hash, now)
 	s := t.shard(hash)
 	i := s.find(hash, l.index)
 	if i < 0 {

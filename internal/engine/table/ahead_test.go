@@ -4,12 +4,12 @@ import "testing"
 
 // The unsent delta of a window that just ended is still flushed if the first update in the
 // next window comes from a peer that is one window ahead.
-func TestDeltaAheadOverABoundary(t *testing.T) {
+func TestUnsentDeltaSurvivesAPeerThatIsAhead(t *testing.T) {
 	for name, d := range map[string]Def{"fixed": fixed(10, 10*second), "sliding": sliding(10, 10*second)} {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, "x", d)
-		tab.Take(l, testKey, 105*second, 3)
-		tab.Charge(l, testKey, 112*second, Row{N: 2, Start: 120 * second, Per: 10 * second}, 0)
+		tab.Take(l, testKey, 105*second, events(3))
+		tab.Charge(l, testKey, 112*second, Row{N: 2, Start: 120 * second, Per: 10 * second}, noDebt)
 		var got []Row
 		tab.Drain(allDeltas, func(_ *Limit, _ uint64, r Row) { got = append(got, r) })
 		if want := (Row{N: 3, Start: 100 * second, Per: 10 * second}); len(got) != 1 || got[0] != want {

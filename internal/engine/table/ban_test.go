@@ -11,17 +11,17 @@ import (
 // nothing.
 func TestBan(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
-		for _, present := range []bool{false, true} {
+		for _, hasEntry := range []bool{false, true} {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, d)
-			if present {
-				tab.Take(l, testKey, 0, 1)
+			if hasEntry {
+				tab.Take(l, testKey, timeZero, events(1))
 			}
-			if err := tab.Ban(l, testKey, 0, 5*second); err != nil {
+			if err := tab.Ban(l, testKey, timeZero, endsAt(5*second)); err != nil {
 				t.Fatal(err)
 			}
 			left := int64(10)
-			if present {
+			if hasEntry {
 				left = 9
 			}
 			wantDenied := func(what string, r Result, retry int64) {
@@ -30,23 +30,31 @@ func TestBan(t *testing.T) {
 					t.Errorf("%s: %s: got %+v, want a denial with RetryAfter %d", name, what, r, retry)
 				}
 			}
-			wantDenied("take", tab.Take(l, testKey, second, 1), 4*second)
-			wantDenied("take of 0", tab.Take(l, testKey, second, 0), 4*second)
-			wantDenied("hold", tab.Hold(l, testKey, second, 1), 4*second)
-			wantDenied("too many", tab.Take(l, testKey, second, 11), bucket.Never)
-			if _, ok := tab.Borrow(l, testKey, second, 1); ok {
+
+			// At 1 s, the ban has 4 s left.
+			wantDenied("take", tab.Take(l, testKey, second, events(1)), 4*second)
+			wantDenied("take of 0", tab.Take(l, testKey, second, events(0)), 4*second)
+			wantDenied("hold", tab.Hold(l, testKey, second, events(1)), 4*second)
+			wantDenied("too many", tab.Take(l, testKey, second, events(11)), bucket.Never)
+
+			if _, ok := tab.Borrow(l, testKey, second, events(1)); ok {
 				t.Errorf("%s: Borrow succeeded, want a denial", name)
 			}
+
+			// The banned key makes a TakeAll fail, and the other key loses nothing.
 			into := make([]Result, 2)
-			if tab.TakeAll([]Ask{{Limit: l, Hash: 8, N: 1}, {Limit: l, Hash: 7, N: 1}}, second, into) {
+			if tab.TakeAll([]Ask{{Limit: l, Hash: otherKey, N: 1}, {Limit: l, Hash: testKey, N: 1}}, second, into) {
 				t.Errorf("%s: TakeAll was allowed, want a denial", name)
 			}
+
 			wantDenied("TakeAll", into[1], 4*second)
-			if got := tab.Peek(l, 8, second, 0); !into[0].OK || got.Remaining != 10 {
+			if got := tab.Peek(l, otherKey, second, events(0)); !into[0].OK || got.Remaining != 10 {
 				t.Errorf("%s: the other key: %+v, then %+v, want OK, then 10 remaining", name, into[0], got)
 			}
-			wantDenied("peek", tab.Peek(l, testKey, 5*second-1, 1), 1)
-			if got := tab.Take(l, testKey, 5*second, 1); !got.OK || d.Kind != Bucket && got.Remaining != left-1 {
+
+			// The ban ends at exactly 5 s.
+			wantDenied("peek", tab.Peek(l, testKey, 5*second-1, events(1)), 1)
+			if got := tab.Take(l, testKey, 5*second, events(1)); !got.OK || d.Kind != Bucket && got.Remaining != left-1 { // a bucket has refilled
 				t.Errorf("%s: after the ban: got %+v, want %d left", name, got, left-1)
 			}
 			if got := tab.Stats().Bans; got != 0 {
@@ -64,18 +72,20 @@ func TestBan(t *testing.T) {
 func TestUnban(t *testing.T) {
 	tab := New(Config{})
 	l, other := define(t, tab, "x", tokenBucket(1, second, 10)), define(t, tab, "y", tokenBucket(1, second, 10))
-	tab.Ban(l, testKey, 0, hour)
-	tab.Ban(l, testKey, 0, 2*hour) // replaces the first
-	if got := tab.Take(l, testKey, 0, 1).RetryAfter; got != 2*hour {
-		t.Errorf("wait for %d, want two hours", got)
+	tab.Ban(l, testKey, timeZero, endsAt(hour))
+	tab.Ban(l, testKey, timeZero, endsAt(2*hour)) // replaces the first
+	if got := tab.Take(l, testKey, timeZero, events(1)).RetryAfter; got != 2*hour {
+		t.Errorf("RetryAfter = %d, want two hours", got)
 	}
-	if got := tab.Take(other, testKey, 0, 1); !got.OK {
+	if got := tab.Take(other, testKey, timeZero, events(1)); !got.OK {
 		t.Errorf("the same hash of another limit: got %+v, want OK", got)
 	}
-	tab.Ban(other, testKey, 0, 0) // was not banned
-	tab.Ban(l, 8, 0, 0)
-	tab.Ban(l, testKey, hour, hour)
-	if got := tab.Take(l, testKey, hour, 1); !got.OK || tab.Stats().Bans != 0 {
+
+	// Lift the bans of two keys that have none, and then the real one.
+	tab.Ban(other, testKey, timeZero, endsAt(timeZero))
+	tab.Ban(l, otherKey, timeZero, endsAt(timeZero))
+	tab.Ban(l, testKey, hour, endsAt(hour))
+	if got := tab.Take(l, testKey, hour, events(1)); !got.OK || tab.Stats().Bans != 0 {
 		t.Errorf("lifted: %+v, %d bans, want OK and no bans", got, tab.Stats().Bans)
 	}
 	checkInvariants(t, tab)
@@ -84,29 +94,33 @@ func TestUnban(t *testing.T) {
 // A table holds MaxKeys/4 bans, and at least one. Under a paused limit, a key without an override
 // cannot be banned.
 func TestBansAreBounded(t *testing.T) {
-	for maxKeys, want := range map[int]int{1: 1, 4: 1, 40: 10} {
+	for maxKeys, maxBans := range map[int]int{1: 1, 4: 1, 40: 10} {
 		tab := New(Config{MaxKeys: maxKeys})
 		l := define(t, tab, "x", tokenBucket(1, second, 10))
-		for i := range want {
-			if err := tab.Ban(l, keyHash(i), 0, hour); err != nil {
+		for i := range maxBans {
+			if err := tab.Ban(l, keyHash(i), timeZero, endsAt(hour)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := tab.Ban(l, keyHash(want), 0, hour); !errors.Is(err, ErrTooManyBans) {
+
+		if err := tab.Ban(l, keyHash(maxBans), timeZero, endsAt(hour)); !errors.Is(err, ErrTooManyBans) {
 			t.Errorf("a ban too many: got %v, want ErrTooManyBans", err)
 		}
-		if err := tab.Ban(l, keyHash(0), 0, 2*hour); err != nil {
+		if err := tab.Ban(l, keyHash(0), timeZero, endsAt(2*hour)); err != nil {
 			t.Errorf("a longer ban: got %v, want no error", err)
 		}
-		tab.Sweep(3*hour, 1, nil)
-		if err := tab.Ban(l, keyHash(want), 3*hour, 4*hour); err != nil || tab.Stats().Bans != 1 {
+
+		tab.Sweep(3*hour, shardCount(1), nil)
+		if err := tab.Ban(l, keyHash(maxBans), 3*hour, endsAt(4*hour)); err != nil || tab.Stats().Bans != 1 {
 			t.Errorf("after a sweep: %v, %d bans, want no error and 1 ban", err, tab.Stats().Bans)
 		}
 		checkInvariants(t, tab)
 	}
+
+	// Paused limits.
 	tab := New(Config{})
 	for name, k := range map[string]Kind{"a": Unlimited, "b": Blocked} {
-		if err := tab.Ban(define(t, tab, name, Def{Kind: k}), testKey, 0, hour); !errors.Is(err, ErrNoKeys) {
+		if err := tab.Ban(define(t, tab, name, Def{Kind: k}), testKey, timeZero, endsAt(hour)); !errors.Is(err, ErrNoKeys) {
 			t.Errorf("%v: got %v, want ErrNoKeys", k, err)
 		}
 	}
@@ -115,23 +129,27 @@ func TestBansAreBounded(t *testing.T) {
 // A ban applies even if the key's entry is removed, the table is full, or the limit is defined
 // later.
 func TestBanNeedsNoEntry(t *testing.T) {
+	const bannedEarly, sweptKey = 1000, 1001 // hashes; the first is banned before its limit is defined
 	tab := New(Config{MaxKeys: 14})
 	l := learn(t, tab, ID("x"), Def{})
-	tab.Ban(l, 1000, 0, hour)
+	tab.Ban(l, bannedEarly, timeZero, endsAt(hour))
 	define(t, tab, "x", tokenBucket(1, second, 10))
-	tab.Take(l, 1001, 0, 1)
-	tab.Ban(l, 1001, 0, hour)
-	tab.Sweep(minute, 1, nil)
+	tab.Take(l, sweptKey, timeZero, events(1))
+	tab.Ban(l, sweptKey, timeZero, endsAt(hour))
+	tab.Sweep(minute, shardCount(1), nil)
+
 	if got := tab.Stats(); got.Keys != 0 || got.Bans != 2 {
 		t.Errorf("got %+v, want no keys and two bans", got)
 	}
-	for hash := range uint64(14) { // fills the table with exhausted keys
-		tab.Take(l, hash, minute, 10)
+
+	// Both bans apply under each algorithm, in a table that is full of exhausted keys.
+	for hash := range uint64(14) {
+		tab.Take(l, hash, minute, events(10))
 	}
 	for _, d := range []Def{tokenBucket(1, second, 10), fixed(10, second), slidingLog(10, second)} {
 		define(t, tab, "x", d)
-		for hash := uint64(1000); hash < 1002; hash++ {
-			if got := tab.Take(l, hash, minute, 1); got.OK || got.RetryAfter != 59*minute {
+		for hash := uint64(bannedEarly); hash <= sweptKey; hash++ {
+			if got := tab.Take(l, hash, minute, events(1)); got.OK || got.RetryAfter != 59*minute {
 				t.Errorf("%v: got %+v, want to wait for 59 minutes", d.Kind, got)
 			}
 		}
@@ -139,11 +157,13 @@ func TestBanNeedsNoEntry(t *testing.T) {
 	if got := tab.Stats().Overflowed; got != 0 {
 		t.Errorf("%d takes went to the overflow entry, want none", got)
 	}
-	tab.Charge(l, 1000, 2*minute, Row{N: 3, Start: 2 * minute}, 0) // a ban does not stop remote deltas
-	if got := tab.Peek(l, 1000, hour, 0); !got.OK {
+
+	tab.Charge(l, bannedEarly, 2*minute, Row{N: 3, Start: 2 * minute}, noDebt) // a ban does not stop remote deltas
+	if got := tab.Peek(l, bannedEarly, hour, events(0)); !got.OK {
 		t.Errorf("after the ban: got %+v, want OK", got)
 	}
-	tab.Sweep(2*hour, 1, nil)
+
+	tab.Sweep(2*hour, shardCount(1), nil)
 	checkInvariants(t, tab)
 }
 
@@ -151,13 +171,14 @@ func TestBanAppliesToAnEntryCreatedLater(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{})
 		l := define(t, tab, name, d)
-		tab.Ban(l, testKey, 0, minute)
-		tab.Charge(l, testKey, second, Row{N: 3, Start: second}, 0)
-		if got := tab.Take(l, testKey, second, 1); got.OK || got.RetryAfter != 59*second {
+		tab.Ban(l, testKey, timeZero, endsAt(minute))
+		tab.Charge(l, testKey, second, Row{N: 3, Start: second}, noDebt)
+		if got := tab.Take(l, testKey, second, events(1)); got.OK || got.RetryAfter != 59*second {
 			t.Errorf("%s: got %+v, want to wait for 59 s", name, got)
 		}
-		tab.Ban(l, testKey, second, 0)
-		if got := tab.Take(l, testKey, second, 1); !got.OK || got.Remaining != 6 {
+
+		tab.Ban(l, testKey, second, endsAt(timeZero)) // lifts the ban
+		if got := tab.Take(l, testKey, second, events(1)); !got.OK || got.Remaining != 10-3-1 {
 			t.Errorf("%s, lifted: got %+v, want 6 left", name, got)
 		}
 		checkInvariants(t, tab)

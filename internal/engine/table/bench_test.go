@@ -93,7 +93,7 @@ func hotKeyTakes(b *testing.B, d Def) func(n int) {
 	key := "user:12345"
 	return func(n int) {
 		for range n {
-			tab.Take(l, l.Hash(key), int64(time.Since(epoch)), 1)
+			tab.Take(l, l.Hash(key), int64(time.Since(epoch)), events(1))
 		}
 	}
 }
@@ -168,17 +168,17 @@ func millionKeyTakes(b *testing.B, d Def, overrides ...Def) func(n int) {
 	}
 	for i := range uint64(keys) {
 		if len(overrides) > 0 {
-			tab.SetOverride(l, hash(i), 0, overrides[int(i)%len(overrides)], math.MaxInt64)
+			tab.SetOverride(l, hash(i), timeZero, overrides[int(i)%len(overrides)], endsAt(math.MaxInt64))
 		}
-		tab.Take(l, hash(i), int64(time.Since(epoch)), 1)
+		tab.Take(l, hash(i), int64(time.Since(epoch)), events(1))
 	}
 	tab.Drain(allDeltas, discardDelta)
 	flushedAt, rnd := int64(time.Since(epoch)), uint64(1)
 	return func(n int) {
 		for range n {
-			rnd = rnd*6364136223846793005 + 1442695040888963407
+			rnd = rnd*6364136223846793005 + 1442695040888963407 // a linear congruential generator
 			now := int64(time.Since(epoch))
-			tab.Take(l, hash(rnd>>32*keys>>32), now, 1)
+			tab.Take(l, hash(rnd>>32*keys>>32), now, events(1))
 			if now-flushedAt > second/10 {
 				flushedAt = now
 				tab.Drain(allDeltas, discardDelta)
@@ -195,7 +195,7 @@ func BenchmarkInsert(b *testing.B) {
 		tab := New(Config{})
 		l := define(b, tab, "api", tokenBucket(1000, hour, 1000))
 		for i := range keys {
-			tab.Take(l, keyHash(i), 0, 1)
+			tab.Take(l, keyHash(i), timeZero, events(1))
 		}
 	}
 	b.ReportMetric(float64(b.Elapsed())/float64(b.N)/keys, "ns/key")
@@ -210,7 +210,7 @@ func BenchmarkFlood(b *testing.B) {
 		for range n {
 			i++
 			now := int64(time.Since(epoch))
-			tab.Take(l, i*0x9e3779b97f4a7c15, now, 1)
+			tab.Take(l, i*goldenRatio, now, events(1))
 			if now-flushedAt > second/10 {
 				flushedAt = now
 				tab.Drain(allDeltas, discardDelta)
@@ -261,7 +261,7 @@ func BenchmarkTakeAllOfThree(b *testing.B) {
 				}
 			}, func(n int) {
 				for i := range n {
-					into[0] = tab.Take(l[i%3], l[i%3].Hash(key), int64(time.Since(epoch)), 1)
+					into[0] = tab.Take(l[i%3], l[i%3].Hash(key), int64(time.Since(epoch)), events(1))
 				}
 			})
 		})
@@ -278,7 +278,7 @@ func BenchmarkCharge(b *testing.B) {
 		now := int64(time.Since(epoch))
 		for range n {
 			i++
-			charge(tab, l, i%10_000*0x9e3779b97f4a7c15, now, 3, now-second/1000, debt)
+			tab.Charge(l, i%10_000*goldenRatio, now, Row{N: 3, Start: now - second/1000}, debt)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -9,13 +10,37 @@ import (
 )
 
 const (
-	second = int64(1e9)
-	minute = 60 * second
-	hour   = 3600 * second
+	nanosecond = int64(1)
+	ms         = int64(1e6)
+	second     = int64(1e9)
+	minute     = 60 * second
+	hour       = 3600 * second
 )
 
-// testKey is the hash of the key in tests that need only one.
-const testKey = 7
+// Hashes of keys. Their values mean nothing, except that all fall into the first shard.
+const (
+	testKey, otherKey = 7, 8
+	key1, key2        = 1, 2
+)
+
+// Names for common arguments of the table's methods.
+const (
+	timeZero         = 0                 // the start of the caller's clock
+	noDebt, anyDebt  = 0, bucket.Never   // how far below empty a remote delta may take a bucket
+	minHash, maxHash = 0, math.MaxUint64 // the range of all keys
+)
+
+// The table's methods take several integers in a row. These functions label one, and return it unchanged.
+
+func events(n int64) int64           { return n }
+func rawHash(hash uint64) uint64     { return hash }
+func limitID(id uint64) uint64       { return id }
+func endsAt(time int64) int64        { return time }
+func maxDebt(refillTime int64) int64 { return refillTime }
+func shardCount(n int) int           { return n }
+
+// keyRange is the key numbers in [from, to). keyHash gives their hashes.
+type keyRange struct{ from, to int }
 
 // keepDeltas is the value of Config.Record with which a table keeps its deltas until they are flushed.
 const keepDeltas = true
@@ -75,9 +100,12 @@ func learn(t testing.TB, tab *Table, id uint64, d Def) *Limit {
 	return l
 }
 
-// charge applies a remote delta of n events that is dated start and belongs to no window.
-func charge(tab *Table, l *Limit, hash uint64, now, n, start, debt int64) {
-	tab.Charge(l, hash, now, Row{N: n, Start: start}, debt)
+// testVersion returns d as a table stores it, in generation 0 and without keeping deltas.
+func testVersion(d Def) *version { return newVersion(d, 0, !keepDeltas) }
+
+// remaining returns the number of events that a key has left at now.
+func (t *Table) remaining(l *Limit, hash uint64, now int64) int64 {
+	return t.Peek(l, hash, now, events(0)).Remaining
 }
 
 // delta is one flushed delta of a key: n events, dated start.
@@ -118,7 +146,7 @@ func checkInvariants(t testing.TB, tab *Table) {
 	for i := range tab.shards {
 		s := &tab.shards[i]
 		used, dirty, urgent, logs := 0, 0, 0, map[uint32]bool{}
-		passed := make([]uint32, len(s.groups))
+		passed := make([]uint32, len(s.groups)) // by group: the entries whose search passes it
 		for j := range s.entries {
 			g, bit := &s.groups[j/groupCells], cellBit(j)
 			e := &s.entries[j]
@@ -144,8 +172,8 @@ func checkInvariants(t testing.TB, tab *Table) {
 				}
 			}
 			if e.flags&logged != 0 && e.log().slab > 0 {
-				if h := e.log().slab; logs[h] || int(h) > len(s.side.logs.logs) || slices.Contains(s.side.logs.free, h) {
-					t.Fatalf("shard %d cell %d: log handle %d is shared, out of range or free", i, j, h)
+				if handle := e.log().slab; logs[handle] || int(handle) > len(s.side.logs.logs) || slices.Contains(s.side.logs.free, handle) {
+					t.Fatalf("shard %d cell %d: log handle %d is shared, out of range or free", i, j, handle)
 				}
 				logs[e.log().slab] = true
 			}
@@ -159,18 +187,19 @@ func checkInvariants(t testing.TB, tab *Table) {
 				passed[at]++
 			}
 		}
+
 		if used != int(s.used) || dirty != int(s.dirtyCount) || urgent != int(s.urgentCount) {
 			t.Fatalf("shard %d: counted %d used, %d dirty, %d urgent; its counters say %d, %d, %d",
 				i, used, dirty, urgent, s.used, s.dirtyCount, s.urgentCount)
 		}
-		if a := s.side; a != nil {
-			if len(logs)+len(a.logs.free) != len(a.logs.logs) {
-				t.Fatalf("shard %d: %d logs in use and %d free, of %d", i, len(logs), len(a.logs.free), len(a.logs.logs))
+		if side := s.side; side != nil {
+			if len(logs)+len(side.logs.free) != len(side.logs.logs) {
+				t.Fatalf("shard %d: %d logs in use and %d free, of %d", i, len(logs), len(side.logs.free), len(side.logs.logs))
 			}
-			if len(a.spilled) > 0 && tab.dirty[i/64].Load()>>(i%64)&1 == 0 {
+			if len(side.spilled) > 0 && tab.dirty[i/64].Load()>>(i%64)&1 == 0 {
 				t.Fatalf("shard %d: has spilled deltas, but is not marked dirty", i)
 			}
-			bans += len(a.bans)
+			bans += len(side.bans)
 		}
 		for at := range s.groups {
 			if s.groups[at].passed != passed[at] {
@@ -186,6 +215,7 @@ func checkInvariants(t testing.TB, tab *Table) {
 			}
 		}
 	}
+
 	if bans != tab.Stats().Bans {
 		t.Fatalf("counted %d bans, Stats says %d", bans, tab.Stats().Bans)
 	}

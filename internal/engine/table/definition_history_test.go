@@ -5,32 +5,43 @@ import (
 	"testing"
 )
 
+// slowRate, planRate and fastRate are buckets of 100 that refill 1 an hour, 2 an hour and 1 a second. A plan is
+// an override with a rate. A limit's usage base is the definition under which it keeps usage, also while paused.
+// definition_override_state.go lists the states of an override: counting, paused, detached and ended.
+
+// Names for the last arguments of Inherit and SetLastChange.
+const forced, usageKeptByPeer = true, true
+
 // A limit adopts another node's history if that is longer, or as long with an earlier last change,
 // or if forced. The active definition never changes.
 func TestInherit(t *testing.T) {
-	at := func(d Def, seconds int64) Change { return Change{d, seconds * second} }
-	ours := []Change{at(slowRate, 0), at(fastRate, 10)}
+	ours := []Change{{slowRate, timeZero}, {fastRate, 10 * second}}
 	for name, c := range map[string]struct {
 		theirs []Change
 		force  bool
 		want   []Change
 	}{
-		"empty":            {theirs: nil, force: true, want: ours},
-		"shorter":          {theirs: []Change{at(fastRate, 1)}, force: false, want: ours},
-		"shorter, forced":  {theirs: []Change{at(fastRate, 1)}, force: true, want: []Change{at(fastRate, 1)}},
-		"as long, earlier": {theirs: []Change{at(planRate, 0), at(fastRate, 9)}, force: false, want: []Change{at(planRate, 0), at(fastRate, 9)}},
-		"as long, equal":   {theirs: []Change{at(planRate, 0), at(fastRate, 10)}, force: false, want: ours},
+		"empty":           {theirs: nil, force: true, want: ours},
+		"shorter":         {theirs: []Change{{fastRate, second}}, force: false, want: ours},
+		"shorter, forced": {theirs: []Change{{fastRate, second}}, force: true, want: []Change{{fastRate, second}}},
+		"as long, earlier": {
+			theirs: []Change{{planRate, timeZero}, {fastRate, 9 * second}}, force: false,
+			want: []Change{{planRate, timeZero}, {fastRate, 9 * second}},
+		},
+		"as long, equal": {theirs: []Change{{planRate, timeZero}, {fastRate, 10 * second}}, force: false, want: ours},
+
+		// These histories lack our last change. It is appended, and dated no earlier than their last one.
 		"one behind": {
-			theirs: []Change{at(planRate, 0), at(slowRate, 5)}, force: false,
-			want: []Change{at(planRate, 0), at(slowRate, 5), at(fastRate, 10)},
+			theirs: []Change{{planRate, timeZero}, {slowRate, 5 * second}}, force: false,
+			want: []Change{{planRate, timeZero}, {slowRate, 5 * second}, {fastRate, 10 * second}},
 		},
 		"behind and later": {
-			theirs: []Change{at(planRate, 0), at(slowRate, 15)}, force: false,
-			want: []Change{at(planRate, 0), at(slowRate, 15), at(fastRate, 15)},
+			theirs: []Change{{planRate, timeZero}, {slowRate, 15 * second}}, force: false,
+			want: []Change{{planRate, timeZero}, {slowRate, 15 * second}, {fastRate, 15 * second}},
 		},
 	} {
 		k := newOneKey(t, slowRate)
-		k.at(10).setBase(fastRate)
+		k.atSecond(10).setBase(fastRate)
 		k.l.Inherit(c.theirs, c.force)
 		if got := k.l.History(); !slices.Equal(got, c.want) || *k.l.Def() != fastRate {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
@@ -43,10 +54,11 @@ func TestInheritWhilePaused(t *testing.T) {
 	quota := tokenBucket(10, hour, 10)
 	k := newOneKey(t, blocking)
 	for range 2 { // the second time adds no generations
-		k.at(9).l.Inherit([]Change{{fastRate, 0}, {quota, second}, {blocking, 2 * second}}, true)
+		k.atSecond(9).l.Inherit([]Change{{fastRate, timeZero}, {quota, second}, {blocking, 2 * second}}, forced)
 	}
 	k.charge(5)
 	k.wantUsage(5, quota)
+
 	if v := k.l.current.Load(); v.Def != blocking || v.since != 2*second || int(v.gen) != len(*k.l.versions.Load())-1 {
 		t.Errorf("the active definition is %+v, want the latest generation, blocked since 2 s", v)
 	}
@@ -55,8 +67,8 @@ func TestInheritWhilePaused(t *testing.T) {
 	}
 }
 
-// The state of a key decides whether a peer's last change is ignored, only recorded, or also
-// changes the definition under which the usage is kept.
+// The state of a key decides whether a peer's last change is ignored, only recorded, or also changes the
+// definition under which the usage is kept. [incomingChange] describes each fact.
 func TestChangeStep(t *testing.T) {
 	for _, c := range []struct {
 		facts incomingChange
@@ -88,8 +100,9 @@ func TestSetLastChange(t *testing.T) {
 	limitBlocked := func(k *oneKey) { k.take(10); k.setBase(blocking) }
 	ended := func(k *oneKey) { k.override(fastRate); k.take(10); k.removeOverride() }
 	detached := func(k *oneKey) { k.override(fastRate); k.take(10); k.setBase(blocking); k.removeOverride() }
-	redefined := func(k *oneKey) { k.take(10); k.setBase(fastRate); k.at(4).setBase(blocking) }
+	redefined := func(k *oneKey) { k.take(10); k.setBase(fastRate); k.atSecond(4).setBase(blocking) } // 4 events refill
 	plan := Change{planRate, -second}
+
 	for name, c := range map[string]struct {
 		setup  func(*oneKey)
 		change Change
@@ -102,18 +115,18 @@ func TestSetLastChange(t *testing.T) {
 		"ended, forgotten there":    {setup: ended, change: Change{}, used: 10, under: slowRate, last: Change{}},
 		"kept, no entry":            {setup: blockedUnused, change: plan, kept: true, under: planRate, last: plan},
 		"kept, limit blocked":       {setup: limitBlocked, change: plan, kept: true, used: 10, under: planRate, last: plan},
-		"kept, limit redefined":     {setup: redefined, change: plan, kept: true, used: 6, under: planRate, last: plan},
+		"kept, limit redefined":     {setup: redefined, change: plan, kept: true, used: 10 - 4, under: planRate, last: plan},
 		"limit blocked, idle there": {setup: limitBlocked, change: plan, used: 10, under: slowRate, last: plan},
 		"blocked, idle there":       {setup: blocked, change: plan, used: 10, under: planRate, last: plan},
-		"blocked, no prev there":    {setup: blocked, change: Change{}, used: 10, under: slowRate, last: Change{slowRate, 0}},
+		"blocked, no prev there":    {setup: blocked, change: Change{}, used: 10, under: slowRate, last: Change{slowRate, timeZero}},
 		"detached":                  {setup: detached, change: plan, used: 10, under: slowRate, last: plan},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newOneKey(t, slowRate)
 			c.setup(k)
-			k.l.SetLastChange(1, k.now, c.change, c.kept)
+			k.l.SetLastChange(key1, k.now, c.change, c.kept)
 			k.wantUsage(c.used, c.under)
-			if got := k.l.LastChange(1, k.now); got != c.last || k.l.HasOverrides() != (c.last != Change{}) {
+			if got := k.l.LastChange(key1, k.now); got != c.last || k.l.HasOverrides() != (c.last != Change{}) {
 				t.Errorf("got %+v, want %+v; HasOverrides is %v", got, c.last, k.l.HasOverrides())
 			}
 			if got := k.tab.Stats().Keys; got != 1 {
@@ -128,19 +141,20 @@ func TestSetLastChange(t *testing.T) {
 func TestInheritWithoutARate(t *testing.T) {
 	unlimited := Def{Kind: Unlimited, Shared: true}
 	k := newOneKey(t, Def{})
-	k.l.Inherit([]Change{{slowRate, 0}, {fastRate, second}}, true)
+	k.l.Inherit([]Change{{slowRate, timeZero}, {fastRate, second}}, forced)
 	if got := k.l.History(); len(got) != 1 {
 		t.Errorf("an undefined limit inherited %+v, want a history of 1 definition", got)
 	}
+
 	k.setBase(blocking)
-	theirs := []Change{{unlimited, 0}, {blocking, second}}
-	k.l.Inherit(theirs, true)
+	theirs := []Change{{unlimited, timeZero}, {blocking, second}}
+	k.l.Inherit(theirs, forced)
 	if got := k.l.History(); !slices.Equal(got, theirs) || *k.l.UsageBase() != blocking {
 		t.Errorf("got %+v, with usage under %+v, want %+v and %+v", got, *k.l.UsageBase(), theirs, blocking)
 	}
 }
 
-// Inheriting a usage base takes two generations, and only one is left.
+// A limit inherits no usage base if it has run out of generations. That would take two, and only one is left.
 func TestInheritAfterTooManyChanges(t *testing.T) {
 	k := newOneKey(t, blocking)
 	pauses := [...]Def{{Kind: Unlimited}, blocking}
@@ -149,7 +163,7 @@ func TestInheritAfterTooManyChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	k.l.Inherit([]Change{{slowRate, 0}, {blocking, second}}, true)
+	k.l.Inherit([]Change{{slowRate, timeZero}, {blocking, second}}, forced)
 	if got := *k.l.UsageBase(); got != *k.l.Def() {
 		t.Errorf("usage is kept under %+v, want %+v", got, *k.l.Def())
 	}
@@ -159,7 +173,7 @@ func TestSetLastChangeKeepsDeltasOfAnUndefinedLimit(t *testing.T) {
 	k := newOneKey(t, Def{})
 	k.charge(10)
 	k.setBase(blocking)
-	k.l.SetLastChange(1, k.now, Change{planRate, 0}, true)
+	k.l.SetLastChange(key1, k.now, Change{planRate, timeZero}, usageKeptByPeer)
 	k.wantUsage(10, planRate)
 }
 
@@ -169,9 +183,9 @@ func TestAdoptedPlanIsReplicatedOnlyIfShared(t *testing.T) {
 		plan, pause := planRate, blocking
 		plan.Shared, pause.Shared = shared, shared
 		l := define(t, tab, "x", pause)
-		l.SetLastChange(1, 0, Change{plan, 0}, true)
-		charge(tab, l, 1, 0, 5, 0, 0)
-		if n, sent := tab.Reset(l, 1, 0), flushByKey(tab); n != 5 || len(sent) != want {
+		l.SetLastChange(key1, timeZero, Change{plan, timeZero}, usageKeptByPeer)
+		tab.Charge(l, key1, timeZero, Row{N: 5, Start: timeZero}, noDebt)
+		if n, sent := tab.Reset(l, key1, timeZero), flushByKey(tab); n != 5 || len(sent) != want {
 			t.Errorf("shared %v: reset %d events and sent %v, want 5 events and %d keys sent", shared, n, sent, want)
 		}
 	}

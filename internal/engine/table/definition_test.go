@@ -3,6 +3,7 @@ package table
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"testing"
 )
@@ -42,10 +43,12 @@ func TestLearn(t *testing.T) {
 	if *l.Def() != theirs || l.Defined() {
 		t.Errorf("learned: %v, defined %v, want %v and false", *l.Def(), l.Defined(), theirs)
 	}
+
 	learn(t, tab, ID("api"), Def{})
 	if *l.Def() != theirs {
 		t.Errorf("after learning an empty definition: got %v, want %v", *l.Def(), theirs)
 	}
+
 	define(t, tab, "api", ours)
 	learn(t, tab, ID("api"), theirs)
 	if *l.Def() != ours || !l.Defined() {
@@ -62,9 +65,10 @@ func TestTooManyLimits(t *testing.T) {
 	if _, err := tab.Define("3", tokenBucket(1, second, 1)); !errors.Is(err, ErrTooManyLimits) {
 		t.Errorf("Define beyond MaxLimits: got %v, want ErrTooManyLimits", err)
 	}
-	if _, err := tab.Learn(7, Def{}); !errors.Is(err, ErrTooManyLimits) {
+	if _, err := tab.Learn(limitID(7), Def{}); !errors.Is(err, ErrTooManyLimits) {
 		t.Errorf("Learn beyond MaxLimits: got %v, want ErrTooManyLimits", err)
 	}
+
 	define(t, tab, "1", tokenBucket(2, second, 1)) // a redefinition adds no limit
 	if got := len(*tab.limits.Load()); got != 3 {
 		t.Errorf("%d limits, want 3", got)
@@ -79,33 +83,37 @@ func TestDefineRejectsAnIDCollision(t *testing.T) {
 	}
 }
 
-// A redefinition takes effect on the next take, and preserves usage.
-func TestChange(t *testing.T) {
+// A redefinition takes effect on the next take, and preserves usage. The steps build on each other, and start
+// with 6 events used.
+func TestRedefinitionPreservesUsage(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
-	tab.Take(l, testKey, 0, 6)
+	tab.Take(l, testKey, timeZero, events(6))
 	for _, c := range []struct {
 		def  Def
 		n    int64
 		want Result
 	}{
-		{tokenBucket(10, 20*second, 10), 0, Result{OK: true, Remaining: 4, ResetAfter: 12 * second}}, // slower
-		{tokenBucket(10, 10*second, 20), 0, Result{OK: true, Remaining: 14, ResetAfter: 6 * second}}, // a larger burst
-		{tokenBucket(10, 10*second, 5), 1, Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 5 * second}},
-		{tokenBucket(10, 10*second, 5), 0, Result{OK: true, Remaining: 0, ResetAfter: 5 * second}}, // empty, without debt
-		{Def{Kind: Blocked}, 1, Result{OK: false, Remaining: 0, RetryAfter: 1<<63 - 1}},
-		{Def{Kind: Unlimited}, 5, Result{OK: true, Remaining: 1<<63 - 1}},
-		{tokenBucket(10, 10*second, 10), 1, Result{OK: true, Remaining: 4, ResetAfter: 6 * second}},
+		{def: tokenBucket(10, 20*second, 10), n: 0, want: Result{OK: true, Remaining: 4, ResetAfter: 12 * second}}, // slower
+		{def: tokenBucket(10, 10*second, 20), n: 0, want: Result{OK: true, Remaining: 14, ResetAfter: 6 * second}}, // a larger burst
+
+		// A burst of 5 cuts the usage to 5.
+		{def: tokenBucket(10, 10*second, 5), n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 5 * second}},
+		{def: tokenBucket(10, 10*second, 5), n: 0, want: Result{OK: true, Remaining: 0, ResetAfter: 5 * second}}, // empty, without debt
+		{def: Def{Kind: Blocked}, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: math.MaxInt64}},
+		{def: Def{Kind: Unlimited}, n: 5, want: Result{OK: true, Remaining: math.MaxInt64}},
+		{def: tokenBucket(10, 10*second, 10), n: 1, want: Result{OK: true, Remaining: 4, ResetAfter: 6 * second}},
 	} {
 		define(t, tab, "x", c.def)
-		if got := tab.Take(l, testKey, 0, c.n); got != c.want {
+		if got := tab.Take(l, testKey, timeZero, c.n); got != c.want {
 			t.Errorf("%v: got %+v, want %+v", c.def, got, c.want)
 		}
 	}
-	// all usage is flushed, whatever the definition was
-	all, _, _ := flushDeltas(tab, allDeltas)
-	if len(all) != 1 || all[0].n != 7 || all[0].start != 0 {
-		t.Errorf("flushed %v, want 7 events from 0", all)
+
+	// The first and the last take are flushed. The one under Unlimited was not counted.
+	deltas, _, _ := flushDeltas(tab, allDeltas)
+	if len(deltas) != 1 || deltas[0].n != 6+1 || deltas[0].start != 0 {
+		t.Errorf("flushed %v, want 7 events from 0", deltas)
 	}
 	checkInvariants(t, tab)
 }
@@ -115,14 +123,15 @@ func TestChange(t *testing.T) {
 func TestUnsentOutlivesADefinition(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
-	tab.Take(l, testKey, 5*second, 6)
+	tab.Take(l, testKey, 5*second, events(6))
 	define(t, tab, "x", Def{Kind: Unlimited})
-	tab.Sweep(hour, 1<<20, nil)
-	all, _, _ := flushDeltas(tab, allDeltas)
-	if len(all) != 1 || all[0] != (delta{limit: l, hash: testKey, n: 6, start: 5 * second}) {
-		t.Errorf("flushed %v, want 6 events from 5 s", all)
+	tab.Sweep(hour, shardCount(1<<20), nil)
+	deltas, _, _ := flushDeltas(tab, allDeltas)
+	if len(deltas) != 1 || deltas[0] != (delta{limit: l, hash: testKey, n: 6, start: 5 * second}) {
+		t.Errorf("flushed %v, want 6 events from 5 s", deltas)
 	}
-	tab.Sweep(hour, 1<<20, nil)
+
+	tab.Sweep(hour, shardCount(1<<20), nil)
 	if got := tab.Stats().Keys; got != 0 {
 		t.Errorf("%d keys after that, want 0", got)
 	}
@@ -132,14 +141,14 @@ func TestUnsentOutlivesADefinition(t *testing.T) {
 func TestTooManyChanges(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "x", tokenBucket(1, second, 9))
-	tab.Take(l, testKey, 0, 4)
+	tab.Take(l, testKey, timeZero, events(4))
 	for i := range maxGeneration {
-		define(t, tab, "x", tokenBucket(1, second, 11-int64(maxGeneration-1-i)%2))
+		define(t, tab, "x", tokenBucket(1, second, 11-int64(maxGeneration-1-i)%2)) // bursts of 10 and 11 in turn, ending with 11
 	}
 	if _, err := tab.Define("x", tokenBucket(1, second, 12)); !errors.Is(err, ErrTooManyChanges) {
 		t.Errorf("change %d: got %v, want %v", maxGeneration+1, err, ErrTooManyChanges)
 	}
-	if got, want := tab.Peek(l, testKey, 0, 1), (Result{OK: true, Remaining: 7, ResetAfter: 4 * second}); got != want {
+	if got, want := tab.Peek(l, testKey, timeZero, events(1)), (Result{OK: true, Remaining: 11 - 4, ResetAfter: 4 * second}); got != want {
 		t.Errorf("then %+v, want %+v", got, want)
 	}
 }
@@ -147,28 +156,31 @@ func TestTooManyChanges(t *testing.T) {
 // While a limit is redefined during concurrent takes, no take sees an entry newer than its own
 // definition, and each event is counted and flushed once.
 func TestChangeWhileTaking(t *testing.T) {
+	const takers, takesEach, changes = 4, 5000, 200
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1, hour, 100_000))
 	var wg sync.WaitGroup
-	var sum [4]int64
-	for i := range sum {
+	var allowed [takers]int64
+	for i := range allowed {
 		wg.Go(func() {
-			for range 5000 {
-				if tab.Take(l, testKey, 0, 1).OK {
-					sum[i]++
+			for range takesEach {
+				if tab.Take(l, testKey, timeZero, events(1)).OK {
+					allowed[i]++
 				}
 			}
 		})
 	}
-	for i := range int64(200) {
+	for i := range int64(changes) {
 		define(t, tab, "x", tokenBucket(1, hour+i%2, 100_000))
 	}
 	wg.Wait()
-	if got, want := tab.Peek(l, testKey, 0, 0).Remaining, 100_000-(sum[0]+sum[1]+sum[2]+sum[3]); got > want || got < want-200 {
+
+	if got, want := tab.remaining(l, testKey, timeZero), 100_000-(allowed[0]+allowed[1]+allowed[2]+allowed[3]); got > want || got < want-changes {
 		t.Errorf("%d remain, want %d, or a fraction of an event less for each change", got, want)
 	}
-	all, _, _ := flushDeltas(tab, allDeltas)
-	if len(all) != 1 || all[0].n != 20_000 {
-		t.Errorf("flushed %v, want 20,000 events", all)
+
+	deltas, _, _ := flushDeltas(tab, allDeltas)
+	if len(deltas) != 1 || deltas[0].n != takers*takesEach {
+		t.Errorf("flushed %v, want 20,000 events", deltas)
 	}
 }

@@ -12,6 +12,10 @@ import (
 const (
 	second = int64(time.Second)
 	minute = int64(time.Minute)
+
+	timeZero  = 0     // the start of the caller's clock
+	allDeltas = false // Drain's argument urgentOnly
+	allShards = 1 << 16
 )
 
 // A node allows two of three takes and replicates them to a peer.
@@ -27,7 +31,7 @@ func Example() {
 	}
 
 	peer, _ := there.Learn(l.ID(), def)
-	here.Drain(false, func(_ *table.Limit, hash uint64, r table.Row) {
+	here.Drain(allDeltas, func(_ *table.Limit, hash uint64, r table.Row) {
 		there.Charge(peer, hash, now, r, def.Bucket.Debt(2))
 	})
 	fmt.Println(there.Peek(peer, peer.Hash("ann"), now, 1).OK)
@@ -41,11 +45,11 @@ func Example() {
 func ExampleTable_Define() {
 	t := table.New(table.Config{})
 	l, _ := t.Define("api", table.Def{Kind: table.Bucket, Bucket: bucket.New(10, second, 10)})
-	t.Take(l, l.Hash("ann"), 0, 4)
+	t.Take(l, l.Hash("ann"), timeZero, 4)
 
 	// A new definition applies from the next take, and the key keeps its usage.
 	same, _ := t.Define("api", table.Def{Kind: table.Bucket, Bucket: bucket.New(10, second, 20)})
-	fmt.Println(same == l, t.Peek(l, l.Hash("ann"), 0, 1).Remaining)
+	fmt.Println(same == l, t.Peek(l, l.Hash("ann"), timeZero, 1).Remaining)
 	// Output: true 16
 }
 
@@ -57,7 +61,7 @@ func ExampleTable_TakeAll() {
 	asks := []table.Ask{{Limit: user, Hash: user.Hash("ann"), N: 1}, {Limit: all, Hash: all.Hash(""), N: 1}}
 	results := make([]table.Result, len(asks))
 	for range 2 {
-		fmt.Println(t.TakeAll(asks, 0, results), results[0].Remaining, results[1].Remaining)
+		fmt.Println(t.TakeAll(asks, timeZero, results), results[0].Remaining, results[1].Remaining)
 	}
 	// Output:
 	// true 9 0
@@ -69,10 +73,10 @@ func ExampleTable_Refund() {
 	t := table.New(table.Config{Record: true})
 	t.SetWall(1_700_000_000 * second) // cluster time when now is 0
 	l, _ := t.Define("api", table.Def{Kind: table.Window, Window: window.NewFixed(10, minute), Shared: true})
-	mark := t.Mark(l, 0)
-	t.Take(l, l.Hash("ann"), 0, 3)
+	mark := t.Mark(l, timeZero)
+	t.Take(l, l.Hash("ann"), timeZero, 3)
 	fmt.Println(t.Refund(l, l.Hash("ann"), second, 2, mark), t.Peek(l, l.Hash("ann"), second, 0).Remaining)
-	t.Drain(false, func(_ *table.Limit, _ uint64, r table.Row) {
+	t.Drain(allDeltas, func(_ *table.Limit, _ uint64, r table.Row) {
 		fmt.Println(r.N, time.Unix(0, r.Start).UTC().Format(time.TimeOnly), time.Duration(r.Per))
 	})
 	// Output:
@@ -83,8 +87,8 @@ func ExampleTable_Refund() {
 func ExampleTable_Ban() {
 	t := table.New(table.Config{})
 	l, _ := t.Define("api", table.Def{Kind: table.Bucket, Bucket: bucket.New(10, second, 10)})
-	_ = t.Ban(l, l.Hash("mallory"), 0, minute)
-	r := t.Take(l, l.Hash("mallory"), 0, 1)
+	_ = t.Ban(l, l.Hash("mallory"), timeZero, minute)
+	r := t.Take(l, l.Hash("mallory"), timeZero, 1)
 	fmt.Println(r.OK, time.Duration(r.RetryAfter))
 	// Output: false 1m0s
 }
@@ -94,7 +98,7 @@ func ExampleTable_Borrow() {
 	t := table.New(table.Config{})
 	l, _ := t.Define("mail", table.Def{Kind: table.Bucket, Bucket: bucket.New(1, second, 1)})
 	for range 3 {
-		wait, _ := t.Borrow(l, l.Hash("ann"), 0, 1)
+		wait, _ := t.Borrow(l, l.Hash("ann"), timeZero, 1)
 		fmt.Println(time.Duration(wait))
 	}
 	// Output:
@@ -109,19 +113,19 @@ func ExampleTable_Dump() {
 	old, fresh := table.New(table.Config{}), table.New(table.Config{})
 	l, _ := old.Define("login", def)
 	m, _ := fresh.Define("login", def)
-	old.Take(l, l.Hash("ann"), 0, 4)
-	old.Dump(0, func(_ *table.Limit, s *table.Saved) { fresh.Restore(m, 0, s) })
-	fmt.Println(fresh.Peek(m, m.Hash("ann"), 0, 1).Remaining)
+	old.Take(l, l.Hash("ann"), timeZero, 4)
+	old.Dump(timeZero, func(_ *table.Limit, s *table.Saved) { fresh.Restore(m, timeZero, s) })
+	fmt.Println(fresh.Peek(m, m.Hash("ann"), timeZero, 1).Remaining)
 	// Output: 1
 }
 
 func ExampleTable_Sweep() {
 	t := table.New(table.Config{})
 	l, _ := t.Define("api", table.Def{Kind: table.Bucket, Bucket: bucket.New(10, second, 10)})
-	t.Take(l, l.Hash("ann"), 0, 5)
+	t.Take(l, l.Hash("ann"), timeZero, 5)
 	fmt.Println(t.Stats().Keys)
 
-	t.Sweep(minute, 1<<16, nil) // the bucket refilled long ago
+	t.Sweep(minute, allShards, nil) // the bucket refilled long ago
 	fmt.Println(t.Stats().Keys)
 	// Output:
 	// 1
@@ -132,7 +136,7 @@ func ExampleTable_EachLimit() {
 	t := table.New(table.Config{})
 	l, _ := t.Define("api", table.Def{Kind: table.Bucket, Bucket: bucket.New(1, second, 3)})
 	for range 5 {
-		t.Take(l, l.Hash("ann"), 0, 1)
+		t.Take(l, l.Hash("ann"), timeZero, 1)
 	}
 	t.EachLimit(func(_ *table.Limit, allowed, denied int64) { fmt.Println(allowed, denied) })
 	// Output: 3 2

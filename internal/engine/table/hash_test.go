@@ -90,6 +90,7 @@ func TestShortHashIsMultiplyShift(t *testing.T) {
 			sum.Add(sum, word.Mul(word, number(key.mul[i/8])))
 		}
 		sum.Rsh(sum, 64).And(sum, new(big.Int).SetUint64(math.MaxUint64))
+
 		if got, want := key.sum(msg), finalize(sum.Uint64()); got != want {
 			t.Fatalf("%d bytes: %#x, want %#x", n, got, want)
 		}
@@ -105,12 +106,13 @@ func TestHashOfAnyKey(t *testing.T) {
 	l := define(t, tab, "any", tokenBucket(1, hour, 1))
 	keys := []string{"", "a", "a\n", "\n", "{}", "{a}", "a\x00", "\x00", "\x00\x00", "ключ", strings.Repeat("x", 10_000), strings.Repeat("x", 10_001)}
 	for i, k := range keys {
-		if got := tab.Take(l, l.Hash(k), 0, 1); !got.OK {
+		if got := tab.Take(l, l.Hash(k), timeZero, events(1)); !got.OK {
 			t.Errorf("key %d, the first take: got %+v, want OK", i, got)
 		}
 	}
+
 	for i, k := range keys {
-		if got := tab.Take(l, l.Hash(k), 0, 1); got.OK {
+		if got := tab.Take(l, l.Hash(k), timeZero, events(1)); got.OK {
 			t.Errorf("key %d, the second take: got %+v, want a denial", i, got)
 		}
 	}
@@ -137,27 +139,28 @@ func TestHashDependsOnSeedAndLimit(t *testing.T) {
 	}
 }
 
-// TestHashFillsShardsAndGroupsEvenly guards the use of its bits: shard, home and tag.
+// Sequential keys spread evenly over each part of the hash that the table uses: the shard, the home group at
+// which a search starts, and the tag that it compares first.
 func TestHashFillsShardsAndGroupsEvenly(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "even", tokenBucket(1, second, 1))
-	const keys, cells = 400_000, 64
-	var shards, homes, tags [cells]float64
+	const keys, bins = 400_000, 64
+	var shards, homes, tags [bins]float64
 	buf := []byte("user:        ")
 	for i := range uint64(keys) {
 		binary.LittleEndian.PutUint64(buf[5:], i)
 		h := l.Hash(string(buf))
-		shards[tab.shardIndex(h)%cells]++
-		homes[homeGroup(h, cells)]++
-		tags[tagOf(h)%cells]++
+		shards[tab.shardIndex(h)%bins]++
+		homes[homeGroup(h, bins)]++
+		tags[tagOf(h)%bins]++
 	}
-	for name, counts := range map[string][cells]float64{"shards": shards, "homes": homes, "tags": tags} {
+	for name, counts := range map[string][bins]float64{"shards": shards, "homes": homes, "tags": tags} {
 		chi := 0.0
 		for _, n := range counts {
-			chi += math.Pow(n-keys/cells, 2) / (keys / cells)
+			chi += math.Pow(n-keys/bins, 2) / (keys / bins)
 		}
 		if chi > 130 { // 63 degrees of freedom: once in a million; the keys are fixed
-			t.Errorf("%s: χ² = %.0f over %d cells, want at most 130", name, chi, cells)
+			t.Errorf("%s: χ² = %.0f over %d bins, want at most 130", name, chi, bins)
 		}
 	}
 }

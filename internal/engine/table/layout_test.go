@@ -13,6 +13,7 @@ func TestEntryIsOneCacheLineWithoutPointers(t *testing.T) {
 	if got := unsafe.Sizeof(group{}); got != 16 {
 		t.Errorf("a group has %d bytes, want 16", got)
 	}
+
 	for _, body := range []reflect.Type{
 		reflect.TypeFor[bucketBody](), reflect.TypeFor[windowBody](), reflect.TypeFor[logBody](), reflect.TypeFor[unknownBody](),
 	} {
@@ -74,7 +75,8 @@ func TestCellsAreAlignedToCacheLines(t *testing.T) {
 func TestSizesAreSmallSteps(t *testing.T) {
 	for n := groupLoad + 1; n < 100_000; n++ {
 		size := sizeFor(n)
-		if size*groupLoad >= 2*n || n > 64*groupLoad && size*groupCells*3 > n*5 {
+		large := n > 64*groupLoad
+		if size*groupLoad >= 2*n || large && size*groupCells*3 > n*5 { // more than 5 cells for 3 entries
 			t.Fatalf("sizeFor(%d) = %d groups, want fewer", n, size)
 		}
 	}

@@ -15,7 +15,7 @@ func TestBytesPerKey(t *testing.T) {
 	before := liveHeapBytes()
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1000, hour, 1000))
-	const from, to = 500_000, 1_000_000
+	const halfFull, maxKeys = 500_000, 1_000_000
 	checkBytesPerKey := func(what string) {
 		t.Helper()
 		keys := tab.Stats().Keys
@@ -25,22 +25,22 @@ func TestBytesPerKey(t *testing.T) {
 			t.Logf("%s %d keys: %.1f bytes each", what, keys, got)
 		}
 	}
-	for i := range to {
-		if i >= from && (i-from)%25_000 == 0 {
+	for i := range maxKeys {
+		if i >= halfFull && (i-halfFull)%25_000 == 0 {
 			checkBytesPerKey("growing,")
 		}
-		tab.Take(l, keyHash(i), 0, 1)
+		tab.Take(l, keyHash(i), timeZero, events(1))
 	}
 	checkBytesPerKey("full,")
-	if got := tab.Stats(); got.Keys != to || got.Evicted != 0 {
+	if got := tab.Stats(); got.Keys != maxKeys || got.Evicted != 0 {
 		t.Fatalf("got %+v, want all keys", got)
 	}
 
 	// Refunds make half of the keys idle, a quarter at a time.
-	tab.Drain(allDeltas, func(*Limit, uint64, Row) {})
+	tab.Drain(allDeltas, discardDelta)
 	for part := range 2 {
-		for i := part * to / 4; i < (part+1)*to/4; i++ {
-			charge(tab, l, keyHash(i), 0, -1, 0, 0)
+		for i := part * maxKeys / 4; i < (part+1)*maxKeys/4; i++ {
+			tab.Charge(l, keyHash(i), timeZero, Row{N: -1, Start: timeZero}, noDebt)
 		}
 		tab.Sweep(grace+second, len(tab.shards), nil) // the other keys need 3.6 s to refill
 		checkBytesPerKey("swept,")
@@ -87,12 +87,13 @@ func TestBytes(t *testing.T) {
 
 // A lowered capacity bounds the memory too, even just above the size at which the shards double.
 func TestBytesAtALoweredCapacity(t *testing.T) {
-	tab := New(Config{MaxKeys: 16 * keysPerShard})
+	const shards = 16
+	tab := New(Config{MaxKeys: shards * keysPerShard})
 	l := define(t, tab, "x", tokenBucket(1000, hour, 1000))
-	const capacity = 16 * 310
+	const capacity = shards * 310
 	tab.SetCapacity(capacity)
 	for i := range 2 * capacity {
-		tab.Take(l, keyHash(i), 0, 1)
+		tab.Take(l, keyHash(i), timeZero, events(1))
 	}
 	if keys, each := tab.Stats().Keys, tab.Bytes()/capacity; keys != capacity || each > 96 {
 		t.Errorf("%d keys of %d bytes each, want %d of at most 96", keys, each, capacity)

@@ -16,20 +16,22 @@ func TestOverrideFollowsEachSettingAlone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{})
-			base := Def{Kind: Bucket, Bucket: bucket.New(1, 1e9, 10)}
-			want := Def{Kind: Bucket, Bucket: bucket.New(5, 1e9, 50)}
+			base := Def{Kind: Bucket, Bucket: bucket.New(1, second, 10)}
+			want := Def{Kind: Bucket, Bucket: bucket.New(5, second, 50)}
 			l, err := tab.Define("api", base)
 			if err != nil {
 				t.Fatal(err)
 			}
 			hash := l.Hash("key")
-			tab.SetOverride(l, hash, 1e9, want, bucket.Never)
+			tab.SetOverride(l, hash, second, want, endsAt(bucket.Never))
+
 			set(&base)
 			set(&want)
 			if _, err := tab.Define("api", base); err != nil {
 				t.Fatal(err)
 			}
-			if got := *l.DefFor(hash, 2e9); got != want {
+
+			if got := *l.DefFor(hash, 2*second); got != want {
 				t.Errorf("the key's definition is %+v, want %+v", got, want)
 			}
 		})

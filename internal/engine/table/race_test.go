@@ -20,7 +20,7 @@ func TestExactTotals(t *testing.T) {
 }
 
 func testExactTotals(t *testing.T, d Def) {
-	const burst, keys, takers, each = 500, 8, 4, 3000
+	const burst, keys, takers, takesEach = 500, 8, 4, 3000
 	var pokes atomic.Int64
 	tab := New(Config{Record: keepDeltas, MaxKeys: 2000, Poke: func() { pokes.Add(1) }})
 	tab.SetNodes(3)
@@ -33,34 +33,36 @@ func testExactTotals(t *testing.T, d Def) {
 
 	tab.Sweep(2*grace, len(tab.shards), nil) // every operation runs at this time
 
-	var got [keys]atomic.Int64
+	var allowedByKey [keys]atomic.Int64
 	var flushed [keys]int64
-	var wg, work sync.WaitGroup
+	var backgroundDone, takersDone sync.WaitGroup
 	stop := make(chan struct{})
 	for i := range takers {
-		work.Go(func() {
+		takersDone.Go(func() {
 			into := make([]Result, 2)
-			for j := range each {
+			for j := range takesEach {
 				a, b := (i+j)%keys, (i*3+j*5)%keys
 				switch j % 3 {
 				case 0:
-					if tab.Take(l, hashes[a], 0, 1).OK {
-						got[a].Add(1)
+					if tab.Take(l, hashes[a], timeZero, events(1)).OK {
+						allowedByKey[a].Add(1)
 					}
 				case 1: // keys in any order must not deadlock
-					if tab.TakeAll([]Ask{{Limit: l, Hash: hashes[a], N: 1}, {Limit: l, Hash: hashes[b], N: 1}}, 0, into) {
-						got[a].Add(1)
-						got[b].Add(1)
+					if tab.TakeAll([]Ask{{Limit: l, Hash: hashes[a], N: 1}, {Limit: l, Hash: hashes[b], N: 1}}, timeZero, into) {
+						allowedByKey[a].Add(1)
+						allowedByKey[b].Add(1)
 					}
 				case 2: // new keys make the shards grow
-					tab.Take(other, other.Hash(string(rune(i*each+j))), 0, 1)
-					tab.Peek(l, hashes[b], 0, 1)
+					tab.Take(other, other.Hash(string(rune(i*takesEach+j))), timeZero, events(1))
+					tab.Peek(l, hashes[b], timeZero, events(1))
 				}
 			}
 		})
 	}
+
+	// background repeats f until the takers are done.
 	background := func(f func()) {
-		wg.Go(func() {
+		backgroundDone.Go(func() {
 			for {
 				select {
 				case <-stop:
@@ -78,45 +80,47 @@ func testExactTotals(t *testing.T, d Def) {
 			}
 		}
 	}
+
 	urgent := false
 	background(func() { urgent = !urgent; tab.Drain(urgent, emit) })
 	mixed, i := allAlgorithms(1000, hour), 0
 	names := slices.Sorted(maps.Keys(mixed))
 	background(func() { // another limit changes its kind all the time
 		i++
-		k := define(t, tab, "mixed", mixed[names[i%len(names)]])
+		changing := define(t, tab, "mixed", mixed[names[i%len(names)]])
 		for j := range uint64(5) {
-			tab.Take(k, j*0x9e3779b97f4a7c15, 0, 1)
-			tab.Charge(k, j*0x9e3779b97f4a7c15, 0, Row{N: -1, Per: hour}, 0)
+			tab.Take(changing, j*goldenRatio, timeZero, events(1))
+			tab.Charge(changing, j*goldenRatio, timeZero, Row{N: -1, Per: hour}, noDebt)
 		}
 	})
 	background(func() {
-		tab.Sweep(2*grace, 3, nil)
+		tab.Sweep(2*grace, shardCount(3), nil)
 		tab.Stats()
 		l.Counts()
 		tab.EachLimit(func(*Limit, int64, int64) {})
 	})
-	background(func() {
-		tab.Ban(other, other.Hash("banned"), 0, int64(len(hashes)))
+	background(func() { // the remaining operations, none of which changes a key of l
+		tab.Ban(other, other.Hash("banned"), timeZero, endsAt(int64(len(hashes))))
 		tab.SetWall(0)
-		tab.Dump(0, func(*Limit, *Saved) {})
-		tab.Restore(other, 0, &Saved{Hash: other.Hash("restored"), At: 2 * second})
-		tab.Hold(other, other.Hash("held"), 0, 1)
-		tab.Refund(other, other.Hash("held"), 0, 1, Row{})
-		tab.Reset(other, other.Hash("charged"), 0)
-		charge(tab, other, other.Hash("charged"), 0, 1, 0, second)
+		tab.Dump(timeZero, func(*Limit, *Saved) {})
+		tab.Restore(other, timeZero, &Saved{Hash: other.Hash("restored"), At: 2 * second})
+		tab.Hold(other, other.Hash("held"), timeZero, events(1))
+		tab.Refund(other, other.Hash("held"), timeZero, events(1), Row{})
+		tab.Reset(other, other.Hash("charged"), timeZero)
+		tab.Charge(other, other.Hash("charged"), timeZero, Row{N: 1, Start: timeZero}, maxDebt(second))
 		define(t, tab, "third", tokenBucket(1, second, 5))
 		tab.Lookup(l.ID()).Def()
 	})
-	work.Wait()
+
+	takersDone.Wait()
 	close(stop)
-	wg.Wait()
+	backgroundDone.Wait()
 	tab.Drain(allDeltas, emit)
 
 	sum := int64(0)
 	for i := range hashes {
-		if got := got[i].Load(); got != burst || flushed[i] != burst {
-			t.Errorf("key %d: %d allowed, %d flushed, want %d", i, got, flushed[i], burst)
+		if n := allowedByKey[i].Load(); n != burst || flushed[i] != burst {
+			t.Errorf("key %d: %d allowed, %d flushed, want %d", i, n, flushed[i], burst)
 		}
 		sum += burst
 	}
@@ -140,16 +144,17 @@ func TestFullTableUnderTakers(t *testing.T) {
 			into := make([]Result, 3)
 			for j := range 6000 {
 				key := func(k int) uint64 { return l.Hash(string(rune(i*20000 + j*3 + k))) }
-				tab.Take(l, key(0), int64(j), 1)
+				tab.Take(l, key(0), int64(j), events(1))
 				tab.TakeAll([]Ask{{Limit: l, Hash: key(1), N: 1}, {Limit: l, Hash: key(2), N: 2}, {Limit: l, Hash: key(0), N: 1}}, int64(j), into)
 				if j%100 == 0 {
-					tab.Drain(j%200 == 0, func(*Limit, uint64, Row) {})
-					tab.Sweep(int64(j), 1, nil)
+					tab.Drain(j%200 == 0, discardDelta)
+					tab.Sweep(int64(j), shardCount(1), nil)
 				}
 			}
 		})
 	}
 	wg.Wait()
+
 	if got := tab.Stats(); got.Keys != 1000 {
 		t.Errorf("got %+v, want a full table", got)
 	}

@@ -7,13 +7,14 @@ import "testing"
 // and assumes one for any take that is older than those.
 func TestResetSince(t *testing.T) {
 	const (
-		key, otherKey           = 1, 2
+		key, secondKey          = 1, 2
 		beforeReset, afterReset = 0, 1 // results of Resets
 		unknownTime             = 0
 	)
 	l := &Limit{table: New(Config{})}
 	l.NoteReset(key, unknownTime)
-	if !l.ResetSince(key, beforeReset) || l.ResetSince(key, afterReset) || l.ResetSince(otherKey, beforeReset) {
+
+	if !l.ResetSince(key, beforeReset) || l.ResetSince(key, afterReset) || l.ResetSince(secondKey, beforeReset) {
 		t.Error("a reset must affect exactly the earlier takes of its key")
 	}
 

@@ -13,31 +13,37 @@ import (
 // A refund returns and replicates the requested events, even after other takes, but never more than
 // the key has used.
 func TestRefund(t *testing.T) {
+	const now = 100 * second
 	for name, d := range allAlgorithms(10, 10*second) {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, d)
-			mark := tab.Mark(l, 100*second)
-			tab.Take(l, testKey, 100*second, 4)
-			tab.Take(l, testKey, 100*second, 3)
+			mark := tab.Mark(l, now)
+			tab.Take(l, testKey, now, events(4))
+			tab.Take(l, testKey, now, events(3))
 			tab.Drain(allDeltas, discardDelta)
-			if got := tab.Refund(l, testKey, 100*second, 4, mark); got != 4 {
+
+			// Refund the first take.
+			if got := tab.Refund(l, testKey, now, events(4), mark); got != 4 {
 				t.Errorf("refunded %d, want 4", got)
 			}
-			if got := tab.Peek(l, testKey, 100*second, 0).Remaining; got != 7 {
+			if got := tab.remaining(l, testKey, now); got != 10-3 {
 				t.Errorf("%d remain, want 7", got)
 			}
 			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{mark: -4}) {
 				t.Errorf("flushed %v, want a refund of 4 at %v", got, mark)
 			}
-			if got := tab.Refund(l, testKey, 100*second, 1000, mark); got != 3 {
+
+			// Refund more than is in use.
+			if got := tab.Refund(l, testKey, now, events(1000), mark); got != 3 {
 				t.Errorf("refunded %d of 1000, want the 3 in use", got)
 			}
-			if got := tab.Peek(l, testKey, 100*second, 0); got.Remaining != 10 {
+			if got := tab.Peek(l, testKey, now, events(0)); got.Remaining != 10 {
 				t.Errorf("then %+v, want 10 remaining", got)
 			}
+
 			for _, n := range []int64{0, -5, 5} {
-				if got := tab.Refund(l, testKey, 100*second, n, mark); got != 0 {
+				if got := tab.Refund(l, testKey, now, n, mark); got != 0 {
 					t.Errorf("refunded %d of %d events of an unused key, want 0", got, n)
 				}
 			}
@@ -50,13 +56,13 @@ func TestRefund(t *testing.T) {
 }
 
 // A take and its refund between two flushes cancel out, so nothing is replicated.
-func TestRefundBeforeDrain(t *testing.T) {
+func TestRefundBeforeFlush(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		mark := tab.Mark(l, 100*second)
-		tab.Take(l, testKey, 100*second, 4)
-		tab.Refund(l, testKey, 100*second, 4, mark)
+		tab.Take(l, testKey, 100*second, events(4))
+		tab.Refund(l, testKey, 100*second, events(4), mark)
 		if got := flushByKey(tab); len(got) != 0 {
 			t.Errorf("%s: flushed %v, want nothing", name, got)
 		}
@@ -90,24 +96,26 @@ func TestRefundByMark(t *testing.T) {
 			[]refund{{now: 105, refunded: 4, left: 8}, {now: 114, refunded: 4, left: 8}, {now: 115, refunded: 0, left: 10}},
 		},
 	} {
-		for _, b := range c.refunds {
+		for _, step := range c.refunds {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, c.def)
-			tab.Take(l, testKey, 105*second, 6)
+			tab.Take(l, testKey, 105*second, events(6))
 			mark := tab.Mark(l, 105*second)
 			tab.Drain(allDeltas, discardDelta)
-			if got := tab.Refund(l, testKey, b.now*second, 4, mark); got != b.refunded {
-				t.Errorf("%s at %d s: refunded %d, want %d", name, b.now, got, b.refunded)
+
+			if got := tab.Refund(l, testKey, step.now*second, events(4), mark); got != step.refunded {
+				t.Errorf("%s at %d s: refunded %d, want %d", name, step.now, got, step.refunded)
 			}
-			if got := tab.Peek(l, testKey, b.now*second, 0).Remaining; got != b.left {
-				t.Errorf("%s at %d s: %d remain, want %d", name, b.now, got, b.left)
+			if got := tab.remaining(l, testKey, step.now*second); got != step.left {
+				t.Errorf("%s at %d s: %d remain, want %d", name, step.now, got, step.left)
 			}
+
 			sum := int64(0)
 			for _, n := range flushByKey(tab)[limitKey{l, testKey}] {
 				sum += n
 			}
-			if sum != -b.refunded {
-				t.Errorf("%s at %d s: flushed %d events, want %d", name, b.now, sum, -b.refunded)
+			if sum != -step.refunded {
+				t.Errorf("%s at %d s: flushed %d events, want %d", name, step.now, sum, -step.refunded)
 			}
 			checkInvariants(t, tab)
 		}
@@ -118,33 +126,35 @@ func TestRefundByMark(t *testing.T) {
 func TestRefundOfSentAndUnsent(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", slidingLog(10, 10*second))
-	tab.Take(l, testKey, 101*second, 3)
+	tab.Take(l, testKey, 101*second, events(3))
 	tab.Drain(allDeltas, discardDelta)
-	tab.Take(l, testKey, 105*second, 4)
-	tab.Refund(l, testKey, 106*second, 2, Row{Start: 101 * second})
-	tab.Refund(l, testKey, 106*second, 1, Row{Start: 105 * second})
-	want := map[Row]int64{{Start: 101 * second}: -2, {Start: 105 * second}: 3}
+	tab.Take(l, testKey, 105*second, events(4))
+	tab.Refund(l, testKey, 106*second, events(2), Row{Start: 101 * second})
+	tab.Refund(l, testKey, 106*second, events(1), Row{Start: 105 * second})
+	want := map[Row]int64{{Start: 101 * second}: -2, {Start: 105 * second}: 4 - 1}
 	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("flushed %v, want %v", got, want)
 	}
 }
 
-// A take replicates only its own events, also while a refund waits for the usage that it has overtaken.
+// A peer's refund can arrive before the take that it cancels, and leaves a negative count until then. A local
+// take in between replicates only its own events.
 func TestRefundBeforeItsTake(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", fixed(10, 10*second))
-	tab.Charge(l, testKey, 5*second, Row{N: -3, Per: 10 * second}, 0)
-	if got := tab.Peek(l, testKey, 5*second, 0).Remaining; got != 10 {
+	tab.Charge(l, testKey, 5*second, Row{N: -3, Per: 10 * second}, noDebt)
+	if got := tab.remaining(l, testKey, 5*second); got != 10 {
 		t.Errorf("%d remain, want 10", got)
 	}
-	if got := tab.Take(l, testKey, 5*second, 5); !got.OK || got.Remaining != 8 {
+	if got := tab.Take(l, testKey, 5*second, events(5)); !got.OK || got.Remaining != 10+3-5 {
 		t.Errorf("a take of 5: got %+v, want 8 remaining", got)
 	}
 	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{{Per: 10 * second}: 5}) {
 		t.Errorf("flushed %v, want 5 events", got)
 	}
-	tab.Charge(l, testKey, 5*second, Row{N: 3, Per: 10 * second}, 0)
-	if got := tab.Peek(l, testKey, 5*second, 0).Remaining; got != 5 {
+
+	tab.Charge(l, testKey, 5*second, Row{N: 3, Per: 10 * second}, noDebt)
+	if got := tab.remaining(l, testKey, 5*second); got != 5 {
 		t.Errorf("%d remain after the refunded usage has arrived, want 5", got)
 	}
 }
@@ -155,25 +165,28 @@ func TestReset(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, d)
-			tab.Take(l, testKey, 108*second, 5)
+			tab.Take(l, testKey, 108*second, events(5))
 			tab.Drain(allDeltas, discardDelta)
-			tab.Take(l, testKey, 108*second, 1)
-			tab.Charge(l, testKey, 108*second, Row{Start: 108 * second, N: 7}, hour) // in debt
-			if got := tab.Reset(l, testKey, 108*second); got != 13 {
+			tab.Take(l, testKey, 108*second, events(1))
+			tab.Charge(l, testKey, 108*second, Row{Start: 108 * second, N: 7}, maxDebt(hour)) // in debt
+
+			if got := tab.Reset(l, testKey, 108*second); got != 5+1+7 {
 				t.Errorf("reset %d, want 13", got)
 			}
-			if got := tab.Peek(l, testKey, 108*second, 0); got.Remaining != 10 || got.ResetAfter != 0 {
+			if got := tab.Peek(l, testKey, 108*second, events(0)); got.Remaining != 10 || got.ResetAfter != 0 {
 				t.Errorf("then %+v, want the full budget", got)
 			}
+
 			sum := int64(0)
 			for _, n := range flushByKey(tab)[limitKey{l, testKey}] {
 				sum += n
 			}
-			if sum != -12 {
+			if sum != 1-13 { // the unsent take, less the reset
 				t.Errorf("flushed %d events, want 1 − 13", sum)
 			}
 			checkInvariants(t, tab)
-			tab.Sweep(hour, 1<<20, nil)
+
+			tab.Sweep(hour, shardCount(1<<20), nil)
 			if got := tab.Stats().Keys; got != 0 {
 				t.Errorf("%d keys after a sweep, want none", got)
 			}
@@ -185,10 +198,10 @@ func TestReset(t *testing.T) {
 func TestResetOfTwoWindows(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", sliding(10, 10*second))
-	tab.Take(l, testKey, 108*second, 8)
-	tab.Take(l, testKey, 115*second, 3)
+	tab.Take(l, testKey, 108*second, events(8))
+	tab.Take(l, testKey, 115*second, events(3))
 	tab.Drain(allDeltas, discardDelta)
-	if got := tab.Reset(l, testKey, 115*second); got != 7 {
+	if got := tab.Reset(l, testKey, 115*second); got != 8/2+3 { // half of the previous window counts
 		t.Errorf("reset %d, want 4 + 3", got)
 	}
 	want := map[Row]int64{{Start: 100 * second, Per: 10 * second}: -8, {Start: 110 * second, Per: 10 * second}: -3}
@@ -200,12 +213,12 @@ func TestResetOfTwoWindows(t *testing.T) {
 // Refund, Reset and Borrow do nothing under an unlimited, blocked or undefined limit.
 func TestNoRefundOrLoanWithoutARate(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
-	for _, l := range []*Limit{define(t, tab, "a", Def{Kind: Unlimited}), define(t, tab, "b", Def{Kind: Blocked}), learn(t, tab, 5, Def{})} {
-		tab.Charge(l, testKey, 0, Row{N: 5}, 0)
-		if got := tab.Refund(l, testKey, 0, 1, tab.Mark(l, 0)) + tab.Reset(l, testKey, 0); got != 0 {
+	for _, l := range []*Limit{define(t, tab, "a", Def{Kind: Unlimited}), define(t, tab, "b", Def{Kind: Blocked}), learn(t, tab, limitID(5), Def{})} {
+		tab.Charge(l, testKey, timeZero, Row{N: 5}, noDebt)
+		if got := tab.Refund(l, testKey, timeZero, events(1), tab.Mark(l, timeZero)) + tab.Reset(l, testKey, timeZero); got != 0 {
 			t.Errorf("%v: refunded and reset %d events, want 0", l.Def().Kind, got)
 		}
-		if _, ok := tab.Borrow(l, testKey, 0, 1); ok {
+		if _, ok := tab.Borrow(l, testKey, timeZero, events(1)); ok {
 			t.Errorf("%v: Borrow succeeded, want a denial", l.Def().Kind)
 		}
 	}
@@ -216,10 +229,10 @@ func TestHold(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		if got := tab.Hold(l, testKey, 5*second, 4); !got.OK || got.Remaining != 6 {
+		if got := tab.Hold(l, testKey, 5*second, events(4)); !got.OK || got.Remaining != 6 {
 			t.Errorf("%s: got %+v, want 6 left", name, got)
 		}
-		if got := tab.Hold(l, testKey, 5*second, 7); got.OK || got.RetryAfter < 1 {
+		if got := tab.Hold(l, testKey, 5*second, events(7)); got.OK || got.RetryAfter < 1 {
 			t.Errorf("%s: got %+v, want a denial", name, got)
 		}
 		if got := flushByKey(tab); len(got) > 0 {
@@ -230,10 +243,13 @@ func TestHold(t *testing.T) {
 		}
 		checkInvariants(t, tab)
 	}
+
+	// The same is true if a peer's refund has made the count negative.
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", fixed(10, 10*second))
-	tab.Charge(l, testKey, 0, Row{N: -3, Per: 10 * second}, 0)
-	tab.Hold(l, testKey, 0, 4)
+	tab.Charge(l, testKey, timeZero, Row{N: -3, Per: 10 * second}, noDebt)
+	tab.Hold(l, testKey, timeZero, events(4))
+
 	if got := flushByKey(tab)[limitKey{l, testKey}]; len(got) > 0 {
 		t.Errorf("flushed %v for a hold on a negative count, want nothing", got)
 	}
@@ -244,40 +260,48 @@ func TestHold(t *testing.T) {
 func TestBorrow(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1, second, 2))
-	for i, want := range []int64{0, 0, 1, 2, 3} {
-		if wait, ok := tab.Borrow(l, testKey, 10*second, 1); !ok || wait != want*second {
-			t.Errorf("%d: wait %d, %v, want %d s", i, wait, ok, want)
+
+	// The burst covers two events, and each further one waits a second longer.
+	for i, wantSeconds := range []int64{0, 0, 1, 2, 3} {
+		if wait, ok := tab.Borrow(l, testKey, 10*second, events(1)); !ok || wait != wantSeconds*second {
+			t.Errorf("%d: wait %d, %v, want %d s", i, wait, ok, wantSeconds)
 		}
 	}
-	if wait, ok := tab.Borrow(l, testKey, 10*second, 2); !ok || wait != 5*second {
+	if wait, ok := tab.Borrow(l, testKey, 10*second, events(2)); !ok || wait != 5*second {
 		t.Errorf("two: wait %d, %v, want 5 s", wait, ok)
 	}
-	if _, ok := tab.Borrow(l, testKey, 10*second, 3); ok {
+	if _, ok := tab.Borrow(l, testKey, 10*second, events(3)); ok {
 		t.Error("Borrow of more than the burst succeeded, want a denial")
 	}
-	if got := tab.Take(l, testKey, 10*second, 1); got.OK || got.RetryAfter != 6*second {
+	if got := tab.Take(l, testKey, 10*second, events(1)); got.OK || got.RetryAfter != 6*second {
 		t.Errorf("a take then: got %+v, want to wait for 6 s", got)
 	}
-	if got := tab.Refund(l, testKey, 10*second, 2, Row{}); got != 2 {
+
+	// Loans are refunded and replicated like takes. So far, 7 events are borrowed.
+	if got := tab.Refund(l, testKey, 10*second, events(2), Row{}); got != 2 {
 		t.Errorf("refunded %d, want 2", got)
 	}
-	if got := flushByKey(tab)[limitKey{l, testKey}]; len(got) != 1 || got[Row{Start: 10 * second}] != 5 {
+	if got := flushByKey(tab)[limitKey{l, testKey}]; len(got) != 1 || got[Row{Start: 10 * second}] != 7-2 {
 		t.Errorf("flushed %v, want 5 events from 10 s", got)
 	}
-	for n := 0; ; n++ { // up to the largest debt
-		wait, ok := tab.Borrow(l, testKey, 10*second, 2)
+
+	// Borrow up to the largest debt.
+	for n := 0; ; n++ {
+		wait, ok := tab.Borrow(l, testKey, 10*second, events(2))
 		if !ok {
 			break
 		}
-		if got := tab.Peek(l, testKey, 10*second, 1).RetryAfter; got != wait+second {
+		if got := tab.Peek(l, testKey, 10*second, events(1)).RetryAfter; got != wait+second {
 			t.Fatalf("loan %d waits for %d ns and the next take for %d, want a second longer", n, wait, got)
 		}
 	}
-	if got := tab.Take(l, testKey, 10*second, 1); got.OK {
+	if got := tab.Take(l, testKey, 10*second, events(1)); got.OK {
 		t.Error("a take at the largest debt was allowed, want a denial")
 	}
+
+	// Only a bucket lends.
 	for name, d := range allAlgorithms(10, second) {
-		if _, ok := tab.Borrow(define(t, tab, name, d), testKey, 0, 1); ok != (d.Kind == Bucket) {
+		if _, ok := tab.Borrow(define(t, tab, name, d), testKey, timeZero, events(1)); ok != (d.Kind == Bucket) {
 			t.Errorf("%s: Borrow = %v, want true only for a bucket", name, ok)
 		}
 	}
@@ -285,28 +309,33 @@ func TestBorrow(t *testing.T) {
 }
 
 // No log outlives its entry.
-func TestLogsGoWithTheirEntries(t *testing.T) {
+func TestLogsAreFreedWithTheirEntries(t *testing.T) {
 	tab := New(Config{MaxKeys: 1000})
 	l := define(t, tab, "x", slidingLog(5, second))
 	for i := range 1000 {
-		tab.Take(l, keyHash(i), 0, 1)
+		tab.Take(l, keyHash(i), timeZero, events(1))
 	}
 	checkInvariants(t, tab)
+
+	// Only 10 keys are still in use at the sweep.
 	for i := range 10 {
-		tab.Take(l, keyHash(i), 20*second, 1)
+		tab.Take(l, keyHash(i), 20*second, events(1))
 	}
-	tab.Sweep(20*second, 1, nil)
+	tab.Sweep(20*second, shardCount(1), nil)
+
 	if got := len(tab.shards[0].side.logs.logs); got != 10 {
 		t.Errorf("%d allocated logs, want 10", got)
 	}
+
 	for i := range 10 {
-		if got := tab.Peek(l, keyHash(i), 20*second, 0).Remaining; got != 4 {
+		if got := tab.remaining(l, keyHash(i), 20*second); got != 4 {
 			t.Errorf("key %d: %d remain, want 4", i, got)
 		}
 	}
+
 	define(t, tab, "x", fixed(5, 10*second)) // a converted entry frees its log
 	for i := range 10 {
-		if got := tab.Peek(l, keyHash(i), 20*second, 0).Remaining; got != 4 {
+		if got := tab.remaining(l, keyHash(i), 20*second); got != 4 {
 			t.Errorf("key %d: %d remain, want 4", i, got)
 		}
 	}
@@ -331,18 +360,21 @@ func TestCountIndex(t *testing.T) {
 	}
 }
 
-// DropCredit raises a negative count to zero, and leaves a positive one alone.
+// Credit is a window's negative count, left by a refund that arrived before its take. DropCredit raises it to
+// zero, and leaves a positive count alone.
 func TestDropCredit(t *testing.T) {
 	for n, credit := range map[int64]bool{-1: true, 1: false} {
 		k := newOneKey(t, fixed(10, hour))
 		k.charge(n)
-		if got := k.l.HasCredit(1, 0); got != credit {
+		if got := k.l.HasCredit(key1, timeZero); got != credit {
 			t.Errorf("count of %d: HasCredit is %v, want %v", n, got, credit)
 		}
-		k.tab.DropCredit(k.l, 1, 0)
-		if k.l.HasCredit(1, 0) {
+
+		k.tab.DropCredit(k.l, key1, timeZero)
+		if k.l.HasCredit(key1, timeZero) {
 			t.Errorf("count of %d: HasCredit is true after DropCredit, want false", n)
 		}
+
 		k.charge(3)
 		k.wantUsage(3+max(n, 0), fixed(10, hour))
 	}
@@ -351,35 +383,37 @@ func TestDropCredit(t *testing.T) {
 func TestExpiredTakeRefundsNoLaterEvents(t *testing.T) {
 	for _, d := range []Def{fixed(10, 10*second), sliding(10, 10*second), slidingLog(10, 10*second)} {
 		k := newOneKey(t, d)
-		mark := k.l.MarkFor(1, 0)
+		mark := k.l.MarkFor(key1, timeZero)
 		k.take(4)
-		k.at(100).take(3)
-		if got := k.tab.Refund(k.l, 1, k.now, 4, mark); got != 0 {
+		k.atSecond(100).take(3)
+		if got := k.tab.Refund(k.l, key1, k.now, events(4), mark); got != 0 {
 			t.Errorf("%+v: refunded %d, want 0", d, got)
 		}
 		k.wantUsage(3, d)
 	}
 }
 
-// The takes of an exempt key are not counted, so a refund would remove its earlier usage.
+// An exempt (Unlimited) key gets no refund. Its takes are not counted, so a refund would remove its earlier
+// usage.
 func TestExemptKeyGetsNoRefund(t *testing.T) {
 	k := newOneKey(t, slowRate)
 	k.take(10)
 	k.override(Def{Kind: Unlimited})
-	if got := k.tab.Refund(k.l, 1, 0, 4, Row{}); got != 0 {
+	if got := k.tab.Refund(k.l, key1, timeZero, events(4), Row{}); got != 0 {
 		t.Errorf("refunded %d, want 0", got)
 	}
 	k.wantUsage(10, slowRate)
 }
 
+// The table remembers that a key was reset, and when in cluster time.
 func TestResetIsRemembered(t *testing.T) {
 	k := newOneKey(t, slowRate)
 	k.take(10)
 	k.tab.SetWall(hour)
 	before := k.l.Resets()
-	k.tab.Reset(k.l, 1, second)
-	if got := k.l.LastReset(1); got != hour+second || !k.l.ResetSince(1, before) {
-		t.Errorf("LastReset = %d, ResetSince = %v, want %d and true", got, k.l.ResetSince(1, before), hour+second)
+	k.tab.Reset(k.l, key1, second)
+	if got := k.l.LastReset(key1); got != hour+second || !k.l.ResetSince(key1, before) {
+		t.Errorf("LastReset = %d, ResetSince = %v, want %d and true", got, k.l.ResetSince(key1, before), hour+second)
 	}
 }
 
@@ -391,29 +425,29 @@ func TestRefundOfAVeryLargeDebt(t *testing.T) {
 		k.override(tokenBucket(1, hour, 1000))
 		k.charge(4000)
 		k.removeOverride()
-		k.tab.Refund(k.l, 1, 0, 1, Row{})
-		k.wantUsage(3001, small)
+		k.tab.Refund(k.l, key1, timeZero, events(1), Row{})
+		k.wantUsage(2+3000-1, small) // the burst and the debt, less the refund
 	})
 	t.Run("left by a clock that went backwards", func(t *testing.T) {
 		k := newOneKey(t, small)
-		k.tab.Restore(k.l, 0, &Saved{Hash: 1, At: 4000 * hour})
-		k.tab.Refund(k.l, 1, 0, 1, Row{})
-		k.wantUsage(1, small)
+		k.tab.Restore(k.l, timeZero, &Saved{Hash: key1, At: 4000 * hour})
+		k.tab.Refund(k.l, key1, timeZero, events(1), Row{})
+		k.wantUsage(2-1, small) // the burst, less the refund
 	})
 }
 
 // A refund does not change a count that is already negative.
 func TestRefundKeepsCredit(t *testing.T) {
 	k := newOneKey(t, fixed(10, hour))
-	if k.l.HasCredit(1, 0) {
+	if k.l.HasCredit(key1, timeZero) {
 		t.Error("an absent key has credit")
 	}
 	k.charge(-3)
-	if got := k.tab.Refund(k.l, 1, 0, 1, k.l.MarkFor(1, 0)); got != 0 {
+	if got := k.tab.Refund(k.l, key1, timeZero, events(1), k.l.MarkFor(key1, timeZero)); got != 0 {
 		t.Errorf("refunded %d, want 0", got)
 	}
 	k.charge(5)
-	k.wantUsage(2, fixed(10, hour))
+	k.wantUsage(5-3, fixed(10, hour))
 }
 
 func TestRefundOfALocalLimitIsNotSent(t *testing.T) {
@@ -421,8 +455,8 @@ func TestRefundOfALocalLimitIsNotSent(t *testing.T) {
 		d.Shared = false
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		tab.Take(l, 1, 0, 5)
-		if n, sent := tab.Refund(l, 1, 0, 2, tab.Mark(l, 0)), flushByKey(tab); n != 2 || len(sent) > 0 {
+		tab.Take(l, key1, timeZero, events(5))
+		if n, sent := tab.Refund(l, key1, timeZero, events(2), tab.Mark(l, timeZero)), flushByKey(tab); n != 2 || len(sent) > 0 {
 			t.Errorf("%s: refunded %d and sent %v, want 2 and nothing", name, n, sent)
 		}
 	}

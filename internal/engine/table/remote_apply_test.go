@@ -15,7 +15,7 @@ import (
 // Charge applies a remote delta as of its start, discards usage beyond the allowed debt, and does
 // not replicate it again. The bucket refills one event a second, and has a burst of 10.
 func TestCharge(t *testing.T) {
-	const never = math.MaxInt64
+	const largest, anyPositive = math.MaxInt64, -1
 	type remote struct {
 		now      int64 // when the delta arrives
 		n, start int64 // its events, and when they were taken
@@ -25,7 +25,7 @@ func TestCharge(t *testing.T) {
 		charges   []remote
 		at        int64
 		want      Result // of a peek for 1
-		discarded int64  // -1 means any positive number
+		discarded int64
 	}{
 		"fresh":   {charges: []remote{{n: 4}}, want: Result{OK: true, Remaining: 6, ResetAfter: 4 * second}},
 		"adds up": {charges: []remote{{n: 4}, {n: 3}}, want: Result{OK: true, Remaining: 3, ResetAfter: 7 * second}},
@@ -44,11 +44,11 @@ func TestCharge(t *testing.T) {
 		// Usage beyond the limit leaves at most the allowed debt, here one burst.
 		"debt bounded": {
 			charges: []remote{{n: 1000, maxDebt: 10 * second}},
-			want:    Result{OK: false, Remaining: 0, RetryAfter: 11 * second, ResetAfter: 20 * second}, discarded: 980,
+			want:    Result{OK: false, Remaining: 0, RetryAfter: 11 * second, ResetAfter: 20 * second}, discarded: 1000 - 20,
 		},
 		"no debt": {
 			charges: []remote{{n: 1000}},
-			want:    Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 10 * second}, discarded: 990,
+			want:    Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 10 * second}, discarded: 1000 - 10,
 		},
 		"refund": {charges: []remote{{n: 4}, {n: -3}}, want: Result{OK: true, Remaining: 9, ResetAfter: second}},
 		"refund too large": {
@@ -57,12 +57,12 @@ func TestCharge(t *testing.T) {
 		"nothing": {charges: []remote{{n: 0}}, want: Result{OK: true, Remaining: 10}},
 		// Only a clock that went backwards explains this start, so the bucket is empty as of now.
 		"far future": {
-			charges: []remote{{n: 1, start: never, maxDebt: never}},
+			charges: []remote{{n: 1, start: largest, maxDebt: largest}},
 			want:    Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 10 * second},
 		},
 		"largest count": {
-			charges: []remote{{n: never}, {n: never}},
-			want:    Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 10 * second}, discarded: -1,
+			charges: []remote{{n: largest}, {n: largest}},
+			want:    Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 10 * second}, discarded: anyPositive,
 		},
 		"earliest start": {charges: []remote{{n: 3, start: math.MinInt64}}, want: Result{OK: true, Remaining: 10}},
 		"smallest values": {
@@ -77,18 +77,18 @@ func TestCharge(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, "x", tokenBucket(1, second, 10))
-			for _, k := range c.charges {
-				charge(tab, l, testKey, k.now, k.n, k.start, k.maxDebt)
+			for _, d := range c.charges {
+				tab.Charge(l, testKey, d.now, Row{N: d.n, Start: d.start}, d.maxDebt)
 			}
-			got := tab.Peek(l, testKey, c.at, 1)
+			got := tab.Peek(l, testKey, c.at, events(1))
 			if got != c.want {
-				t.Errorf("then a take of 1 = %+v, want %+v", got, c.want)
+				t.Errorf("then a peek for 1 = %+v, want %+v", got, c.want)
 			}
 			if got := tab.Stats().Forgiven; got != c.discarded && !(c.discarded < 0 && got > 0) {
 				t.Errorf("discarded %d events, want %d", got, c.discarded)
 			}
-			if all, _, _ := flushDeltas(tab, allDeltas); len(all) > 0 {
-				t.Errorf("flushed %v after remote deltas, want nothing", all)
+			if deltas, _, _ := flushDeltas(tab, allDeltas); len(deltas) > 0 {
+				t.Errorf("flushed %v after remote deltas, want nothing", deltas)
 			}
 			checkInvariants(t, tab)
 		})
@@ -100,19 +100,19 @@ func TestChargeOfLimitsWithoutEntries(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	for _, k := range []Kind{Unlimited, Blocked} {
 		l := define(t, tab, string('a'+rune(k)), Def{Kind: k, Shared: true})
-		charge(tab, l, testKey, 0, 5, 0, second)
-		tab.Take(l, testKey, 0, 5)
+		tab.Charge(l, testKey, timeZero, Row{N: 5, Start: timeZero}, maxDebt(second))
+		tab.Take(l, testKey, timeZero, events(5))
 	}
 	if got := tab.Stats().Keys; got != 0 {
 		t.Errorf("%d keys, want none", got)
 	}
-	if all, _, _ := flushDeltas(tab, allDeltas); len(all) > 0 {
-		t.Errorf("flushed %v, want none", all)
+	if deltas, _, _ := flushDeltas(tab, allDeltas); len(deltas) > 0 {
+		t.Errorf("flushed %v, want none", deltas)
 	}
 }
 
-// Deltas for an undefined limit are kept, and count once it is defined locally or learned from a
-// peer.
+// Deltas for an undefined limit are kept, and count once it is defined locally or learned from a peer. The
+// definition refills one event a second, and has a burst of 10.
 func TestChargeBeforeDefinition(t *testing.T) {
 	for name, c := range map[string]struct {
 		charges []delta
@@ -132,12 +132,14 @@ func TestChargeBeforeDefinition(t *testing.T) {
 				if l.Defined() || l.Def().Kind != Unknown {
 					t.Fatalf("defined: %v, %+v, want an undefined limit", l.Defined(), l.Def())
 				}
+
 				for _, k := range c.charges {
-					charge(tab, l, testKey, 10*second, k.n, k.start, 1000*second)
+					tab.Charge(l, testKey, 10*second, Row{N: k.n, Start: k.start}, maxDebt(1000*second))
 				}
-				if got := tab.Take(l, testKey, 10*second, 1); got.OK || got.RetryAfter != bucket.Never {
+				if got := tab.Take(l, testKey, 10*second, events(1)); got.OK || got.RetryAfter != bucket.Never {
 					t.Errorf("take of an unknown limit: got %+v, want a denial with RetryAfter Never", got)
 				}
+
 				d := tokenBucket(1, second, 10)
 				if way == "define" {
 					if got := define(t, tab, "later", d); got != l {
@@ -146,12 +148,14 @@ func TestChargeBeforeDefinition(t *testing.T) {
 				} else {
 					learn(t, tab, ID("later"), d)
 				}
-				if got := tab.Peek(l, testKey, 10*second, 1); got != c.want {
+				if got := tab.Peek(l, testKey, 10*second, events(1)); got != c.want {
 					t.Errorf("peek: got %+v, want %+v", got, c.want)
 				}
-				charge(tab, l, testKey, 10*second, -1, 0, 0) // converts the entry to the new definition
-				charge(tab, l, testKey, 10*second, 1, 0, 1000*second)
-				if got := tab.Peek(l, testKey, 10*second, 1); got.Remaining != min(c.want.Remaining, 9) && got != c.want {
+
+				// Further deltas apply under the new definition. These two cancel out, unless the bucket is full.
+				tab.Charge(l, testKey, 10*second, Row{N: -1, Start: timeZero}, noDebt)
+				tab.Charge(l, testKey, 10*second, Row{N: 1, Start: timeZero}, maxDebt(1000*second))
+				if got := tab.Peek(l, testKey, 10*second, events(1)); got.Remaining != min(c.want.Remaining, 9) && got != c.want {
 					t.Errorf("converted: got %+v, want %+v", got, c.want)
 				}
 				checkInvariants(t, tab)
@@ -174,12 +178,13 @@ func TestSweepOfDeltasThatPrecededTheDefinition(t *testing.T) {
 		{tokenBucket(1, second, 10), 0},
 	} {
 		tab := New(Config{MaxKeys: 1000})
-		l := learn(t, tab, 9, Def{})
+		l := learn(t, tab, limitID(9), Def{})
 		for i := range uint64(50) {
-			charge(tab, l, i*0x9e3779b97f4a7c15, 0, 1, 0, 0)
+			tab.Charge(l, i*goldenRatio, timeZero, Row{N: 1, Start: timeZero}, noDebt)
 		}
-		learn(t, tab, 9, c.def)
-		tab.Sweep(10*second, 1000, nil)
+		learn(t, tab, limitID(9), c.def)
+		tab.Sweep(10*second, shardCount(1000), nil)
+
 		if got := tab.Stats().Keys; got != c.keys {
 			t.Errorf("%v: %d keys left, want %d", c.def.Kind, got, c.keys)
 		}
@@ -202,19 +207,20 @@ func TestChargeAnything(t *testing.T) {
 		for range 200 {
 			tab.SetWall(number())
 			now, l, hash := rnd.Int64N(1000*second), limits[rnd.IntN(len(limits))], keyHash(rnd.IntN(150))
-			tab.Charge(l, hash, now, Row{number(), number(), number()}, number())
-			tab.Refund(l, hash, now, number(), Row{0, number(), number()})
+			tab.Charge(l, hash, now, Row{N: number(), Start: number(), Per: number()}, number())
+			tab.Refund(l, hash, now, number(), Row{Start: number(), Per: number()})
 			if rnd.IntN(20) == 0 {
-				tab.Sweep(number(), 1, nil)
+				tab.Sweep(number(), shardCount(1), nil)
 			}
 		}
+
 		tab.SetWall(int64(round) * second)
 		for name, d := range allAlgorithms(7, 13*second) {
 			learn(t, tab, ID("later"+name), d)
 		}
 		for i := range 150 {
 			for _, l := range limits {
-				if got := tab.Take(l, keyHash(i), 1000*second, 1); got.Remaining < 0 || got.Remaining > 7 || got.OK == (got.RetryAfter > 0) {
+				if got := tab.Take(l, keyHash(i), 1000*second, events(1)); got.Remaining < 0 || got.Remaining > 7 || got.OK == (got.RetryAfter > 0) {
 					t.Fatalf("round %d: got %+v, want 0 to 7 remaining, and a wait only if denied", round, got)
 				}
 			}
@@ -243,17 +249,19 @@ func TestExceeded(t *testing.T) {
 			if d.Kind == Window {
 				r.Start, r.Per = 0, 10*minute
 			}
-			tab.Charge(l, l.Hash(key), now, r, bucket.Never)
+			tab.Charge(l, l.Hash(key), now, r, anyDebt)
 		}
-		tab.Take(l, l.Hash("ann"), now, 10)
+		tab.Take(l, l.Hash("ann"), now, events(10))
 		charge("bob", 10)
+
 		if got := l.Exceeded(); got != 0 {
 			t.Errorf("%s: Exceeded = %d with two keys at the limit, want 0", name, got)
 		}
+
 		charge("ann", 7)
 		charge("ann", 2)
 		charge("bob", 3)
-		if got := l.Exceeded(); got != 9 {
+		if got := l.Exceeded(); got != 7+2 {
 			t.Errorf("%s: Exceeded = %d, want 9", name, got)
 		}
 		if got := l.Exceeded(); got != 0 {

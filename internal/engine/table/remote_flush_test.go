@@ -14,35 +14,40 @@ import (
 
 // Drain flushes the allowed takes of a shared limit once, as one delta per key.
 func TestDrain(t *testing.T) {
+	const noneUrgent = math.MaxInt64 // Drain's result since, if no key was urgent
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1, second, 100))
 	local := define(t, tab, "local", Def{Kind: Bucket, Bucket: l.Def().Bucket})
-	tab.Take(l, 7, 3*second, 1)
-	tab.Take(l, 8, 4*second, 1)
-	tab.Take(l, 8, 4*second, 100) // denied
-	tab.Take(local, 9, 4*second, 1)
-	tab.Take(l, 7, 5*second, 2)
-	all, since, emitted := flushDeltas(tab, allDeltas)
-	want := []delta{{limit: l, hash: 7, n: 3, start: 4 * second}, {limit: l, hash: 8, n: 1, start: 4 * second}} // 7 was full again at 4 s
-	if !emitted || since != math.MaxInt64 || len(all) != 2 || all[0] != want[0] && all[1] != want[0] || all[0] != want[1] && all[1] != want[1] {
-		t.Errorf("flushed %v, since %d, emitted %v, want %v", all, since, emitted, want)
+	tab.Take(l, testKey, 3*second, events(1))
+	tab.Take(l, otherKey, 4*second, events(1))
+	tab.Take(l, otherKey, 4*second, events(100)) // denied
+	tab.Take(local, rawHash(9), 4*second, events(1))
+	tab.Take(l, testKey, 5*second, events(2))
+
+	// The bucket of testKey is full again at 7 s, as if all its 3 events had been taken at 4 s.
+	deltas, since, emitted := flushDeltas(tab, allDeltas)
+	want := []delta{{limit: l, hash: testKey, n: 3, start: 4 * second}, {limit: l, hash: otherKey, n: 1, start: 4 * second}}
+	if !emitted || since != noneUrgent || len(deltas) != 2 || deltas[0] != want[0] && deltas[1] != want[0] || deltas[0] != want[1] && deltas[1] != want[1] {
+		t.Errorf("flushed %v, since %d, emitted %v, want %v", deltas, since, emitted, want)
 	}
 	checkInvariants(t, tab)
-	if all, since, emitted := flushDeltas(tab, allDeltas); emitted || since != math.MaxInt64 || len(all) > 0 {
-		t.Errorf("the second flush: %v, since %d, emitted %v, want nothing", all, since, emitted)
+
+	if deltas, since, emitted := flushDeltas(tab, allDeltas); emitted || since != noneUrgent || len(deltas) > 0 {
+		t.Errorf("the second flush: %v, since %d, emitted %v, want nothing", deltas, since, emitted)
 	}
-	tab.Take(l, 7, 200*second, 1)
-	if all, _, _ := flushDeltas(tab, allDeltas); len(all) != 1 || all[0] != (delta{limit: l, hash: 7, n: 1, start: 200 * second}) {
-		t.Errorf("then %v, want 1 event from 200 s", all)
+
+	tab.Take(l, testKey, 200*second, events(1))
+	if deltas, _, _ := flushDeltas(tab, allDeltas); len(deltas) != 1 || deltas[0] != (delta{limit: l, hash: testKey, n: 1, start: 200 * second}) {
+		t.Errorf("then %v, want 1 event from 200 s", deltas)
 	}
 }
 
 func TestNothingIsFlushedUnlessDeltasAreKept(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "x", tokenBucket(1, second, 100))
-	tab.Take(l, testKey, 0, 50)
-	if all, _, emitted := flushDeltas(tab, allDeltas); emitted {
-		t.Errorf("flushed %v, want nothing", all)
+	tab.Take(l, testKey, timeZero, events(50))
+	if deltas, _, emitted := flushDeltas(tab, allDeltas); emitted {
+		t.Errorf("flushed %v, want nothing", deltas)
 	}
 }
 
@@ -74,50 +79,57 @@ func TestUrgency(t *testing.T) {
 		l := define(t, tab, "x", tokenBucket(100, 60*second, 100))
 		const at = second / 10 // no event refills by 2*at
 		tab.Take(l, testKey, at, c.taken)
-		charge(tab, l, testKey, 2*at, c.remote, 2*at, hour)
-		all, since, emitted := flushDeltas(tab, urgentDeltas)
+		tab.Charge(l, testKey, 2*at, Row{N: c.remote, Start: 2 * at}, maxDebt(hour))
+		deltas, since, emitted := flushDeltas(tab, urgentDeltas)
 		if emitted != c.urgent || (pokes == 1) != c.urgent || pokes > 1 {
 			t.Errorf("%+v: urgent %v, %d pokes, want %v, and 1 poke only if urgent", c, emitted, pokes, c.urgent)
 		}
-		if emitted && (len(all) != 1 || all[0].n != c.taken || since != at && since != 2*at) {
-			t.Errorf("%+v: flushed %v since %d, want one delta of %d since %d or %d", c, all, since, c.taken, at, 2*at)
+		if emitted && (len(deltas) != 1 || deltas[0].n != c.taken || since != at && since != 2*at) {
+			t.Errorf("%+v: flushed %v since %d, want one delta of %d since %d or %d", c, deltas, since, c.taken, at, 2*at)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
-// Only the first entry that becomes urgent after a flush calls Config.Poke.
-func TestPokesOncePerDrain(t *testing.T) {
+// Only the first entry that becomes urgent after a flush calls Config.Poke. A flush returns the time at which
+// its first entry became urgent.
+func TestPokesOncePerFlush(t *testing.T) {
+	const keyA, keyB = 1 << 63, 1 << 62
 	pokes := 0
 	tab := New(Config{Record: keepDeltas, Poke: func() { pokes++ }})
 	l := define(t, tab, "x", tokenBucket(1, hour, 10))
 	for i := range uint64(10) {
-		tab.Take(l, i<<40|i, int64(100+i), 9)
-		tab.Take(l, i<<40|i, int64(100+i), 1)
+		hash, now := i<<40|i, int64(100+i)
+		tab.Take(l, hash, now, events(9))
+		tab.Take(l, hash, now, events(1))
 	}
+
 	if pokes != 1 {
 		t.Errorf("%d pokes of ten urgent entries, want 1", pokes)
 	}
-	tab.Take(l, 1<<63, 90, 1) // not urgent
-	all, since, _ := flushDeltas(tab, urgentDeltas)
-	if len(all) != 10 || since != 100 {
-		t.Errorf("flushed %d entries since %d, want 10 since 100", len(all), since)
+
+	tab.Take(l, keyA, 90*nanosecond, events(1)) // not urgent
+	deltas, since, _ := flushDeltas(tab, urgentDeltas)
+	if len(deltas) != 10 || since != 100 {
+		t.Errorf("flushed %d entries since %d, want 10 since 100", len(deltas), since)
 	}
-	tab.Take(l, 1<<63, 300, 6)
+
+	tab.Take(l, keyA, 300*nanosecond, events(6))
 	if pokes != 2 {
 		t.Errorf("%d pokes after the flush, want 2", pokes)
 	}
-	tab.Take(l, 1<<62, 400, 9)
-	all, since, _ = flushDeltas(tab, allDeltas)
-	if len(all) != 2 || since != 300 {
-		t.Errorf("flushed %v since %d, want two entries since 300", all, since)
+
+	tab.Take(l, keyB, 400*nanosecond, events(9))
+	deltas, since, _ = flushDeltas(tab, allDeltas)
+	if len(deltas) != 2 || since != 300 {
+		t.Errorf("flushed %v since %d, want two entries since 300", deltas, since)
 	}
 	checkInvariants(t, tab)
 }
 
 // A key's flushed deltas add up to its allowed takes, through urgent and full flushes, growth,
 // sweeps and evictions.
-func TestDrainIsWhatWasTaken(t *testing.T) {
+func TestFlushedDeltasAddUpToTheTakes(t *testing.T) {
 	for seed := range testkit.Seeds(t, 4) {
 		rnd := rand.New(rand.NewPCG(seed, 5))
 		tab := New(Config{Record: keepDeltas, MaxKeys: 3000})
@@ -136,6 +148,7 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 			}
 			flushed[id{l, hash}] += n
 		}
+
 		for range 20_000 {
 			now += rnd.Int64N(second / 100)
 			k := id{limits[rnd.IntN(2)], 0}
@@ -155,13 +168,14 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 			case 1, 2, 3:
 				tab.Drain(urgentDeltas, emit)
 			case 4:
-				tab.Sweep(now, 3, nil)
+				tab.Sweep(now, shardCount(3), nil)
 			case 5:
 				tab.SetNodes(1 + rnd.IntN(5))
 			case 6:
 				checkInvariants(t, tab)
 			}
 		}
+
 		tab.Drain(allDeltas, emit)
 		for k, n := range taken {
 			if flushed[k] != n {
@@ -175,9 +189,9 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 	}
 }
 
-// The rule of TestUrgency holds for every algorithm, and after remote deltas, holds and refunds. "8
-// of 92/10" means 8 unsent events, 92 remaining, and 2N = 10.
-func TestUrgencyOfOtherKinds(t *testing.T) {
+// The rule of TestUrgency holds for every algorithm, and after remote deltas, holds and refunds. With 5 nodes,
+// the threshold is a tenth of the remaining events. Each check flushes the delta if it is urgent.
+func TestUrgencyOfEveryAlgorithm(t *testing.T) {
 	for name, d := range allAlgorithms(100, 60*second) {
 		tab := New(Config{Record: keepDeltas})
 		tab.SetNodes(5)
@@ -189,23 +203,25 @@ func TestUrgencyOfOtherKinds(t *testing.T) {
 			}
 			checkInvariants(t, tab)
 		}
+
 		takenAt := tab.Mark(l, second)
-		tab.Take(l, testKey, second, 8)
-		wantUrgent("8 of 92/10", false)
-		tab.Charge(l, testKey, second, Row{N: 60, Start: second}, hour)
-		wantUrgent("8 of 32/10", true)
-		tab.Take(l, testKey, second, 1)
-		wantUrgent("1 of 31/10", false)
-		tab.Hold(l, testKey, second, 25)
-		wantUrgent("1, with 6 left for 4 other nodes", false)
-		tab.Hold(l, testKey, second, 3)
-		wantUrgent("1, with 3 left", true)
-		tab.Take(l, testKey, second, 1)
-		wantUrgent("1, with 2 left", true)
-		tab.Refund(l, testKey, second, 10, takenAt)
+		tab.Take(l, testKey, second, events(8))
+		wantUrgent("8 unsent, 92 left", false)
+		tab.Charge(l, testKey, second, Row{N: 60, Start: second}, maxDebt(hour))
+		wantUrgent("8 unsent, 32 left", true)
+		tab.Take(l, testKey, second, events(1))
+		wantUrgent("1 unsent, 31 left", false)
+		tab.Hold(l, testKey, second, events(25))
+		wantUrgent("1 unsent, 6 left for 4 other nodes", false)
+		tab.Hold(l, testKey, second, events(3))
+		wantUrgent("1 unsent, 3 left", true)
+		tab.Take(l, testKey, second, events(1))
+		wantUrgent("1 unsent, 2 left", true)
+		tab.Refund(l, testKey, second, events(10), takenAt)
 		if name != "log" { // a log's refunds wait for the next full flush
-			wantUrgent("-10 of 12/10", true)
+			wantUrgent("-10 unsent, 12 left", true)
 		}
+
 		if got := flushByKey(tab); name == "log" && len(got) != 1 || name != "log" && len(got) != 0 {
 			t.Errorf("%s: then flushed %v, want one key for a log, and none otherwise", name, got)
 		}

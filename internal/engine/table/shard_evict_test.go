@@ -9,13 +9,16 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// fullTable returns a table that is filled by n keys of one limit, with the hashes 1 to n. Each key
-// has used taken events at time 0.
-func fullTable(t *testing.T, n int, record bool, taken int64, d Def) (*Table, *Limit) {
-	tab := New(Config{MaxKeys: n, Record: record})
+// newKey is the hash of a key that a test adds to a full table.
+const newKey = 100
+
+// fullTable returns a table that is filled by keys of one limit, with the hashes 1 to cfg.MaxKeys. Each key
+// has used usedEach events at time 0.
+func fullTable(t *testing.T, cfg Config, usedEach int64, d Def) (*Table, *Limit) {
+	tab := New(cfg)
 	l := define(t, tab, "x", d)
-	for i := range n {
-		if !tab.Take(l, uint64(i+1), 0, taken).OK {
+	for i := range cfg.MaxKeys {
+		if !tab.Take(l, uint64(i+1), timeZero, usedEach).OK {
 			t.Fatalf("key %d denied, want it allowed", i)
 		}
 	}
@@ -23,15 +26,16 @@ func fullTable(t *testing.T, n int, record bool, taken int64, d Def) (*Table, *L
 }
 
 func TestNewKeyEvictsTheLeastUsed(t *testing.T) {
-	tab, l := fullTable(t, 7, false, 5, tokenBucket(1, second, 10))
-	charge(tab, l, 3, 0, -2, 0, 0) // now the least used
-	tab.Take(l, 4, 0, 2)
-	if got := tab.Take(l, 100, 0, 1); !got.OK || got.Remaining != 9 {
+	tab, l := fullTable(t, Config{MaxKeys: 7}, events(5), tokenBucket(1, second, 10))
+	tab.Charge(l, rawHash(3), timeZero, Row{N: -2, Start: timeZero}, noDebt) // now the least used
+	tab.Take(l, rawHash(4), timeZero, events(2))
+	if got := tab.Take(l, newKey, timeZero, events(1)); !got.OK || got.Remaining != 9 {
 		t.Errorf("the new key: got %+v, want OK and 9 remaining", got)
 	}
-	for hash, want := range map[uint64]int64{1: 5, 2: 5, 3: 10, 4: 3, 5: 5, 6: 5, 7: 5} { // 3 was evicted
-		if got := tab.Peek(l, hash, 0, 0).Remaining; got != want {
-			t.Errorf("key %d: %d remain, want %d", hash, got, want)
+
+	for hash, wantRemaining := range map[uint64]int64{1: 5, 2: 5, 3: 10, 4: 3, 5: 5, 6: 5, 7: 5} { // key 3 was evicted
+		if got := tab.remaining(l, hash, timeZero); got != wantRemaining {
+			t.Errorf("key %d: %d remain, want %d", hash, got, wantRemaining)
 		}
 	}
 	if got := tab.Stats(); got.Evicted != 1 || got.Overflowed != 0 || got.Keys != 7 {
@@ -41,16 +45,17 @@ func TestNewKeyEvictsTheLeastUsed(t *testing.T) {
 }
 
 func TestNewKeyReplacesAnIdleEntry(t *testing.T) {
-	tab, l := fullTable(t, 7, false, 5, tokenBucket(1, second, 10))
-	charge(tab, l, 5, 0, -4, 0, 0)
-	if got := tab.Take(l, 100, 2*second, 1); !got.OK {
+	tab, l := fullTable(t, Config{MaxKeys: 7}, events(5), tokenBucket(1, second, 10))
+	tab.Charge(l, rawHash(5), timeZero, Row{N: -4, Start: timeZero}, noDebt) // this key is idle after 1 s
+	if got := tab.Take(l, newKey, 2*second, events(1)); !got.OK {
 		t.Errorf("the new key: got %+v, want OK", got)
 	}
 	if got := tab.Stats(); got.Evicted != 0 || got.Keys != 7 {
 		t.Errorf("got %+v, want none evicted", got)
 	}
+
 	for _, hash := range []uint64{1, 2, 3, 4, 6, 7} {
-		if got := tab.Peek(l, hash, 2*second, 0).Remaining; got != 7 {
+		if got := tab.remaining(l, hash, 2*second); got != 5+2 { // 2 have refilled
 			t.Errorf("key %d: %d remain, want 7", hash, got)
 		}
 	}
@@ -60,48 +65,55 @@ func TestNewKeyReplacesAnIdleEntry(t *testing.T) {
 // of the overflow entry.
 func TestNoVictim(t *testing.T) {
 	for name, c := range map[string]struct {
-		record bool
-		taken  int64
-		charge int64
+		keepDeltas bool
+		taken      int64
+		charge     int64
 	}{
-		"at the limit": {record: false, taken: 10, charge: 0},
-		"in debt":      {record: false, taken: 9, charge: 5},
-		"unsent":       {record: true, taken: 1, charge: 0},
+		"at the limit": {keepDeltas: false, taken: 10, charge: 0},
+		"in debt":      {keepDeltas: false, taken: 9, charge: 5},
+		"unsent":       {keepDeltas: true, taken: 1, charge: 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tab, l := fullTable(t, 14, c.record, c.taken, tokenBucket(1, second, 10))
+			tab, l := fullTable(t, Config{MaxKeys: 14, Record: c.keepDeltas}, c.taken, tokenBucket(1, second, 10))
 			for hash := uint64(1); hash <= 14; hash++ {
-				charge(tab, l, hash, 0, c.charge, 0, hour)
+				tab.Charge(l, hash, timeZero, Row{N: c.charge, Start: timeZero}, maxDebt(hour))
 			}
+
 			allowed := 0
-			for hash := uint64(100); hash < 150; hash++ {
-				if tab.Take(l, hash, 0, 1).OK {
+			for hash := uint64(newKey); hash < newKey+50; hash++ {
+				if tab.Take(l, hash, timeZero, events(1)).OK {
 					allowed++
 				}
 			}
+
 			if allowed != 10 {
 				t.Errorf("%d new keys allowed, want the 10 of the overflow entry", allowed)
 			}
-			charge(tab, l, 200, 0, 5, 0, hour) // a peer's new key overflows too
-			if got := tab.Take(l, 201, 0, 1); got.RetryAfter != 6*second {
+
+			tab.Charge(l, rawHash(200), timeZero, Row{N: 5, Start: timeZero}, maxDebt(hour))       // a peer's new key overflows too
+			if got := tab.Take(l, rawHash(201), timeZero, events(1)); got.RetryAfter != 6*second { // for the debt of 5, and this event
 				t.Errorf("after a charge: got %+v, want to wait for 6 s", got)
 			}
-			if got := tab.Stats(); got.Overflowed != 52 || got.Evicted != 0 || got.Keys != 14 {
+			if got := tab.Stats(); got.Overflowed != 50+2 || got.Evicted != 0 || got.Keys != 14 {
 				t.Errorf("got %+v, want 52 overflowed", got)
 			}
+
 			for hash := uint64(1); hash <= 14; hash++ {
 				want := max(10-c.taken-c.charge, 0)
-				if got := tab.Peek(l, hash, 0, 0).Remaining; got != want {
+				if got := tab.remaining(l, hash, timeZero); got != want {
 					t.Errorf("key %d: %d remain, want %d", hash, got, want)
 				}
 			}
+
+			// Once the old keys are idle, a new key gets its own entry.
 			flushDeltas(tab, allDeltas)
-			if got := tab.Take(l, 300, 100*second, 1); !got.OK || got.Remaining != 9 {
+			if got := tab.Take(l, rawHash(300), 100*second, events(1)); !got.OK || got.Remaining != 9 {
 				t.Errorf("once the keys are idle: got %+v, want OK and 9 remaining", got)
 			}
 			checkInvariants(t, tab)
+
 			flushDeltas(tab, allDeltas)
-			tab.Sweep(1000*second, 1, nil)
+			tab.Sweep(1000*second, shardCount(1), nil)
 			if tab.shards[0].used != 0 {
 				t.Errorf("%d entries after a sweep, want none", tab.shards[0].used)
 			}
@@ -111,37 +123,41 @@ func TestNoVictim(t *testing.T) {
 
 // Takes on the overflow entry are replicated like others, under the same hash on every node.
 func TestOverflowIsShared(t *testing.T) {
-	tab, l := fullTable(t, 14, true, 1, tokenBucket(1, second, 10))
-	tab.Take(l, 100, 0, 1)
-	tab.Take(l, 101, 0, 1)
-	all, _, _ := flushDeltas(tab, allDeltas)
+	tab, l := fullTable(t, Config{MaxKeys: 14, Record: keepDeltas}, events(1), tokenBucket(1, second, 10))
+	tab.Take(l, newKey, timeZero, events(1))
+	tab.Take(l, newKey+1, timeZero, events(1))
+	deltas, _, _ := flushDeltas(tab, allDeltas)
 	found := false
-	for _, k := range all {
+	for _, k := range deltas {
 		found = found || k == delta{limit: l, hash: l.overflow, n: 2, start: 0}
 	}
 	if !found {
-		t.Errorf("flushed %v, want 2 events of the overflow entry", all)
+		t.Errorf("flushed %v, want 2 events of the overflow entry", deltas)
 	}
 }
 
 // Under every algorithm the least used key goes first. Exhausted keys and those of another limit
 // stay.
-func TestLeastOfEachKind(t *testing.T) {
+func TestEveryAlgorithmEvictsTheLeastUsed(t *testing.T) {
 	const now = 5 * second
 	for name, d := range allAlgorithms(10, 100*second) {
 		tab := New(Config{MaxKeys: 7})
 		l, other := define(t, tab, name, d), define(t, tab, "other", d)
-		tab.Take(other, 50, now, 1)
+		tab.Take(other, rawHash(50), now, events(1))
 		for i, n := range []int64{2, 3, 4, 5, 10, 10} {
 			tab.Take(l, uint64(i+1), now, n)
 		}
+
+		// Four new keys evict keys 1 to 4 in turn, and use up their own budgets.
 		for i := range uint64(4) {
-			tab.Take(l, 100+i, now, 10)
-			if got := tab.Peek(l, i+1, now, 0).Remaining; got != 10 {
+			tab.Take(l, newKey+i, now, events(10))
+			if got := tab.remaining(l, i+1, now); got != 10 {
 				t.Errorf("%s: key %d has %d remaining, want 10 after its eviction", name, i+1, got)
 			}
 		}
-		tab.Take(l, 200, now, 1)
+
+		// Now all keys of l are exhausted.
+		tab.Take(l, rawHash(200), now, events(1))
 		if got := tab.Stats(); got.Evicted != 4 || got.Overflowed != 1 {
 			t.Errorf("%s: got %+v, want 4 evicted and one overflowed", name, got)
 		}
@@ -149,28 +165,31 @@ func TestLeastOfEachKind(t *testing.T) {
 	}
 }
 
-// Under every algorithm, a sweep removes a key soon after it becomes idle, and not before.
-func TestIdleKeysLeave(t *testing.T) {
+// Under every algorithm, a sweep removes a key once it has been idle for more than 5 s, and not before. Each
+// key takes 3 events at 5 s.
+func TestSweepRemovesIdleKeys(t *testing.T) {
 	for name, c := range map[string]struct {
 		def            Def
 		keptAt, goneAt int64 // seconds
 	}{
-		"bucket":  {def: tokenBucket(10, 100*second, 10), keptAt: 40, goneAt: 46},
-		"fixed":   {def: fixed(10, 100*second), keptAt: 104, goneAt: 106},
-		"sliding": {def: sliding(10, 100*second), keptAt: 204, goneAt: 206},
-		"log":     {def: slidingLog(10, 100*second), keptAt: 109, goneAt: 111},
+		"bucket":  {def: tokenBucket(10, 100*second, 10), keptAt: 40, goneAt: 46}, // idle from 35 s
+		"fixed":   {def: fixed(10, 100*second), keptAt: 104, goneAt: 106},         // idle from 100 s
+		"sliding": {def: sliding(10, 100*second), keptAt: 204, goneAt: 206},       // idle from 200 s
+		"log":     {def: slidingLog(10, 100*second), keptAt: 109, goneAt: 111},    // idle from 105 s
 		"daily":   {def: Def{Kind: Window, Window: window.NewCalendar(10, window.Day, nil)}, keptAt: 86404, goneAt: 86406},
 	} {
 		tab := New(Config{})
 		l := define(t, tab, name, c.def)
 		for i := range 100 {
-			tab.Take(l, keyHash(i), 5*second, 3)
+			tab.Take(l, keyHash(i), 5*second, events(3))
 		}
-		tab.Sweep(c.keptAt*second, 1<<16, nil)
+		tab.Sweep(c.keptAt*second, shardCount(1<<16), nil)
+
 		if got := tab.Stats().Keys; got != 100 {
 			t.Errorf("%s: %d keys at %d s, want all", name, got, c.keptAt)
 		}
-		tab.Sweep(c.goneAt*second, 1<<16, nil)
+
+		tab.Sweep(c.goneAt*second, shardCount(1<<16), nil)
 		if got := tab.Stats().Keys; got != 0 {
 			t.Errorf("%s: %d keys at %d s, want none", name, got, c.goneAt)
 		}
@@ -183,46 +202,48 @@ func TestIdleKeysLeave(t *testing.T) {
 func TestFlood(t *testing.T) {
 	testkit.Long(t)
 	for name, d := range allAlgorithms(10, hour) {
-		for _, record := range []bool{false, true} {
-			if !record && d.Kind != Bucket {
+		for _, replicate := range []bool{false, true} {
+			if !replicate && d.Kind != Bucket {
 				continue
 			}
-			t.Run(fmt.Sprintf("%s record=%v", name, record), func(t *testing.T) { testFlood(t, d, record) })
+			t.Run(fmt.Sprintf("%s replicate=%v", name, replicate), func(t *testing.T) { testFlood(t, d, replicate) })
 		}
 	}
 }
 
-func testFlood(t *testing.T, d Def, record bool) {
+func testFlood(t *testing.T, d Def, replicate bool) {
 	maxKeys := 8_000
 	if d.Kind != Bucket {
 		maxKeys = 2_000
 	}
-	tab := New(Config{MaxKeys: maxKeys, Record: record})
+	tab := New(Config{MaxKeys: maxKeys, Record: replicate})
 	l := define(t, tab, "x", d)
-	limited, used := l.Hash("limited"), l.Hash("used")
-	tab.Take(l, limited, 0, 10)
-	tab.Take(l, used, 0, 8)
+	exhaustedKey, busyKey := l.Hash("limited"), l.Hash("used")
+	tab.Take(l, exhaustedKey, timeZero, events(10))
+	tab.Take(l, busyKey, timeZero, events(8))
+
 	emit := func(*Limit, uint64, Row) {}
-	now, full := int64(0), uint64(0)
+	now, heapWhenFull := int64(0), uint64(0)
 	for i := range 12 * maxKeys {
 		now += 1000
-		tab.Take(l, l.Hash(fmt.Sprint("flood", i)), now, 1)
+		tab.Take(l, l.Hash(fmt.Sprint("flood", i)), now, events(1))
 		if i%1000 == 0 {
 			tab.Drain(allDeltas, emit)
-			tab.Sweep(now, 4, nil)
+			tab.Sweep(now, shardCount(4), nil)
 		}
 		if i == 2*maxKeys {
-			full = liveHeapBytes()
+			heapWhenFull = liveHeapBytes()
 		}
 	}
-	if got := tab.Take(l, limited, now, 1); got.OK {
-		t.Errorf("the limited key: got %+v, want a denial", got)
+
+	if got := tab.Take(l, exhaustedKey, now, events(1)); got.OK {
+		t.Errorf("the exhausted key: got %+v, want a denial", got)
 	}
-	if got := tab.Peek(l, used, now, 0).Remaining; got != 2 {
-		t.Errorf("the used key: %d remain, want 2", got)
+	if got := tab.remaining(l, busyKey, now); got != 10-8 {
+		t.Errorf("the busy key: %d remain, want 2", got)
 	}
-	if got := liveHeapBytes(); got > full+full/20 {
-		t.Errorf("heap grew from %d to %d bytes, want at most 5%% more", full, got)
+	if got := liveHeapBytes(); got > heapWhenFull+heapWhenFull/20 {
+		t.Errorf("heap grew from %d to %d bytes, want at most 5%% more", heapWhenFull, got)
 	}
 	if got := tab.Stats(); got.Keys != maxKeys || got.Overflowed != 0 {
 		t.Errorf("got %+v, want %d keys and none overflowed", got, maxKeys)
@@ -236,12 +257,12 @@ func TestCrowdedShard(t *testing.T) {
 	tab := New(Config{MaxKeys: 100_000})
 	l := define(t, tab, "x", tokenBucket(10, hour, 10))
 	for i := range uint64(3_000) {
-		charge(tab, l, i, 0, 1, 0, hour)
+		tab.Charge(l, i, timeZero, Row{N: 1, Start: timeZero}, maxDebt(hour))
 	}
 	if got := int(tab.shards[0].used); got != tab.maxShard {
 		t.Errorf("%d entries in the shard, want its bound %d", got, tab.maxShard)
 	}
-	if got := tab.Take(l, l.Hash("key"), 0, 1); !got.OK || got.Remaining != 9 {
+	if got := tab.Take(l, l.Hash("key"), timeZero, events(1)); !got.OK || got.Remaining != 9 {
 		t.Errorf("another key: got %+v, want OK and 9 remaining", got)
 	}
 	checkInvariants(t, tab)

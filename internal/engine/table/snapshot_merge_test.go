@@ -1,7 +1,6 @@
 package table
 
 import (
-	"math"
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
@@ -13,43 +12,43 @@ import (
 // snapshotOf returns the saved state of all of donor's keys, and discards its unsent deltas.
 func snapshotOf(t *testing.T, donor *Table, now int64) (all []Saved) {
 	t.Helper()
-	donor.Cut(now, 0, math.MaxUint64, discardDelta, func(_ *Limit, s *Saved) { all = append(all, *s) })
+	donor.Cut(now, minHash, maxHash, discardDelta, func(_ *Limit, s *Saved) { all = append(all, *s) })
 	return all
 }
 
-// A snapshot includes a bucket that has just become full, because earlier usage on other nodes adds
-// to its own. Without it, a joining node would have more remaining than the same takes leave in
-// order of time.
+// A snapshot includes a bucket that has just become full, because a joining node may have usage from the same
+// time. Each node's events alone have refilled, but their sum has not.
 func TestSnapshotIncludesARecentlyRefilledBucket(t *testing.T) {
 	const start = 1000 * second
 	donor, tab := New(Config{Record: keepDeltas}), New(Config{Record: keepDeltas})
 	d := tokenBucket(10, second, 10)
-	l, m := define(t, donor, "a", d), define(t, tab, "a", d)
-	donor.Take(l, testKey, start, 5) // full again at 500 ms
-	tab.Take(m, testKey, start, 5)   // together, 10 are used
-	now := int64(start + 600_000_000)
+	donorLimit, l := define(t, donor, "a", d), define(t, tab, "a", d)
+	donor.Take(donorLimit, testKey, start, events(5)) // full again at 500 ms
+	tab.Take(l, testKey, start, events(5))            // together, 10 are used
+	now := int64(start + 600*ms)
 	saved := snapshotOf(t, donor, now)
 	if len(saved) != 1 {
 		t.Fatalf("got %d keys, want the one that has been full for 100 ms", len(saved))
 	}
-	tab.Merge(m, now, Other{Saved: &saved[0], As: l.Def(), Exact: true})
-	if got := tab.Peek(m, testKey, now, 0).Remaining; got != 6 {
+
+	tab.Merge(l, now, Other{Saved: &saved[0], As: donorLimit.Def(), Exact: true})
+	if got := tab.remaining(l, testKey, now); got != 6 {
 		t.Errorf("got %d left, want 6 of 10: 10 were taken, 6 have refilled", got)
 	}
-	if again := snapshotOf(t, donor, start+bucket.FreshFor+600_000_000); len(again) != 0 {
+	if again := snapshotOf(t, donor, start+bucket.FreshFor+600*ms); len(again) != 0 {
 		t.Errorf("got %v, want no key that has been idle for longer than bucket.FreshFor", again)
 	}
 }
 
-// The unit of a fraction of a nanosecond depends on the limit's rate. The fraction of a full bucket
-// under another limit is dropped, because it could make the remaining events overflow.
+// Saved.Rem is a fraction of a nanosecond, in a unit that depends on the rate. Merge drops the Rem of a full
+// bucket that was saved under another rate, because it could make the remaining events overflow.
 func TestMergeOfAFullBucketUnderAnotherRate(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{})
-	m := define(t, tab, "a", tokenBucket(1_000_000, second, 3_000_000))
+	l := define(t, tab, "a", tokenBucket(1_000_000, second, 3_000_000))
 	other := tokenBucket(7, 3*second, 7) // in sevenths of a nanosecond
-	tab.Merge(m, now, Other{Saved: &Saved{Hash: 7, At: now - second, Rem: 6}, As: &other})
-	if got := tab.Take(m, testKey, now, 1); !got.OK || got.Remaining != 2_999_999 {
+	tab.Merge(l, now, Other{Saved: &Saved{Hash: testKey, At: now - second, Rem: 6}, As: &other})
+	if got := tab.Take(l, testKey, now, events(1)); !got.OK || got.Remaining != 2_999_999 {
 		t.Errorf("got %+v, want 2,999,999 left", got)
 	}
 	checkInvariants(t, tab)
@@ -62,18 +61,19 @@ func TestMergeExactly(t *testing.T) {
 	for name, d := range allAlgorithms(50, 1000*second) {
 		for _, exact := range []bool{false, true} {
 			donor, tab := New(Config{Record: keepDeltas}), New(Config{Record: keepDeltas})
-			l, m := define(t, donor, name, d), define(t, tab, name, d)
-			donor.Take(l, testKey, now, 3) // the 9 below, after a refund of 6
-			tab.Take(m, testKey, now, 9)
+			donorLimit, l := define(t, donor, name, d), define(t, tab, name, d)
+			donor.Take(donorLimit, testKey, now, events(3)) // the 9 below, after a refund of 6
+			tab.Take(l, testKey, now, events(9))
 			tab.Drain(allDeltas, discardDelta)
-			tab.Take(m, testKey, now, 2)
+			tab.Take(l, testKey, now, events(2))
 			saved := snapshotOf(t, donor, now)
-			tab.Merge(m, now, Other{Saved: &saved[0], As: l.Def(), Exact: exact})
+			tab.Merge(l, now, Other{Saved: &saved[0], As: donorLimit.Def(), Exact: exact})
 			want := int64(50 - 9 - 2)
 			if exact {
 				want = 50 - 3 - 2
 			}
-			if got := tab.Peek(m, testKey, now, 0).Remaining; got != want {
+
+			if got := tab.remaining(l, testKey, now); got != want {
 				t.Errorf("%s, exact %v: got %d left, want %d", name, exact, got, want)
 			}
 			checkInvariants(t, tab)
@@ -85,41 +85,43 @@ func TestMergeExactly(t *testing.T) {
 func TestMergeKeepsUnsentInItsWindow(t *testing.T) {
 	const per, now = 10 * second, 1000 * second
 	d := allAlgorithms(50, per)["fixed"]
-	for _, ahead := range []int64{-per, 0, per} {
+	for _, donorAhead := range []int64{-per, 0, per} {
 		donor, tab := New(Config{Record: keepDeltas}), New(Config{Record: keepDeltas})
-		l, m := define(t, donor, "a", d), define(t, tab, "a", d)
-		donor.Charge(l, testKey, now, Row{N: 4, Start: now + max(ahead, 0), Per: per}, 0)
-		tab.Take(m, testKey, now, 3)
-		if ahead < 0 {
-			tab.Charge(m, testKey, now, Row{N: 2, Start: now + per, Per: per}, 0)
+		donorLimit, l := define(t, donor, "a", d), define(t, tab, "a", d)
+		donor.Charge(donorLimit, testKey, now, Row{N: 4, Start: now + max(donorAhead, 0), Per: per}, noDebt)
+		tab.Take(l, testKey, now, events(3))
+		if donorAhead < 0 {
+			tab.Charge(l, testKey, now, Row{N: 2, Start: now + per, Per: per}, noDebt)
 		}
 		saved := snapshotOf(t, donor, now)
-		tab.Merge(m, now, Other{Saved: &saved[0], As: l.Def(), Exact: true})
+		tab.Merge(l, now, Other{Saved: &saved[0], As: donorLimit.Def(), Exact: true})
 		var got []Row
 		tab.Drain(allDeltas, func(_ *Limit, _ uint64, r Row) { got = append(got, r) })
+
 		if len(got) != 1 || got[0] != (Row{N: 3, Start: now, Per: per}) {
-			t.Errorf("donor %d windows ahead: got %v unsent, want 3 in the current window", ahead/per, got)
+			t.Errorf("donor %d windows ahead: got %v unsent, want 3 in the current window", donorAhead/per, got)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
-// Refunds are subtracted from the added usage in whatever order that is listed. A hold that the
-// donor does not count comes last, although its events may have been refunded.
+// Merge applies the refunds in Other.More after its takes, in whatever order they are listed. A refund can be
+// listed first, because a hold that the donor does not count is listed last.
 func TestMergeGivesBackLast(t *testing.T) {
 	const now = 1005 * second
 	for name, d := range allAlgorithms(50, 1000*second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		mark := tab.Mark(l, now)
-		o := tab.Nothing(l, testKey, now)
+		other := tab.Nothing(l, testKey, now)
 		for _, n := range []int64{-4, 2, 3, 4} {
 			mark.N = n
-			o.More = append(o.More, mark)
+			other.More = append(other.More, mark)
 		}
-		o.Exact = true
-		tab.Merge(l, now, o)
-		if got := tab.Peek(l, testKey, now, 0).Remaining; got != 45 {
+		other.Exact = true
+		tab.Merge(l, now, other)
+
+		if got := tab.remaining(l, testKey, now); got != 50-(2+3+4-4) {
 			t.Errorf("%s: got %d left, want 45", name, got)
 		}
 		checkInvariants(t, tab)
@@ -132,13 +134,13 @@ func TestMergeInOrderOfTime(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{})
 	l := define(t, tab, "a", tokenBucket(10, second, 10))
-	o := tab.Nothing(l, testKey, now)
-	o.Exact = true
+	other := tab.Nothing(l, testKey, now)
+	other.Exact = true
 	for _, ago := range []int64{0, 2 * second, second} {
-		o.More = append(o.More, Row{N: 5, Start: now - ago})
+		other.More = append(other.More, Row{N: 5, Start: now - ago})
 	}
-	tab.Merge(l, now, o)
-	if got := tab.Peek(l, testKey, now, 0).Remaining; got != 5 {
+	tab.Merge(l, now, other)
+	if got := tab.remaining(l, testKey, now); got != 5 { // only the latest delta has not refilled
 		t.Errorf("got %d left, want 5 of 10", got)
 	}
 }
@@ -149,10 +151,13 @@ func TestMergeOfAnUnknownLimit(t *testing.T) {
 	const now, wall = 1000 * second, 1_700_000_000 * second
 	for name, d := range allAlgorithms(10, 100*second) {
 		for _, c := range []struct {
-			here, there, more, want int64
-			exact                   bool
+			here, there, more int64 // events on this node, on the donor, and in Other.More
+			want              int64 // remaining, of 10
+			exact             bool
 		}{
-			{there: 4, want: 6, exact: true}, {here: 3, there: 4, more: 3, want: 3, exact: true}, {here: 3, more: 3, want: 7, exact: true},
+			{there: 4, want: 6, exact: true},
+			{here: 3, there: 4, more: 3, want: 3, exact: true},
+			{here: 3, more: 3, want: 7, exact: true},
 			{there: 4, want: 6, exact: false},
 			{here: 4, there: 4, want: 6, exact: false},
 			{here: 5, there: 4, want: 5, exact: false},
@@ -162,19 +167,21 @@ func TestMergeOfAnUnknownLimit(t *testing.T) {
 			donor, tab := New(Config{}), New(Config{})
 			donor.SetWall(wall)
 			tab.SetWall(wall)
-			l, m := learn(t, donor, ID("a"), Def{}), learn(t, tab, ID("a"), Def{})
+			donorLimit, l := learn(t, donor, ID("a"), Def{}), learn(t, tab, ID("a"), Def{})
 			mark := donor.Mark(define(t, donor, "of that kind", d), now)
-			of := func(n int64) Row { return Row{N: n, Start: mark.Start, Per: mark.Per} }
-			donor.Charge(l, testKey, now, of(c.there), 0)
-			tab.Charge(m, testKey, now, of(c.here), 0)
-			o := tab.Nothing(m, testKey, now)
+			deltaOf := func(n int64) Row { return Row{N: n, Start: mark.Start, Per: mark.Per} }
+			donor.Charge(donorLimit, testKey, now, deltaOf(c.there), noDebt)
+			tab.Charge(l, testKey, now, deltaOf(c.here), noDebt)
+
+			other := tab.Nothing(l, testKey, now)
 			for _, s := range snapshotOf(t, donor, now) {
-				o.Saved = &s
+				other.Saved = &s
 			}
-			o.More, o.Exact = []Row{of(c.more)}, c.exact
-			tab.Merge(m, now, o)
+			other.More, other.Exact = []Row{deltaOf(c.more)}, c.exact
+			tab.Merge(l, now, other)
 			define(t, tab, "a", d)
-			if got := tab.Peek(m, testKey, now, 0).Remaining; got != c.want {
+
+			if got := tab.remaining(l, testKey, now); got != c.want {
 				t.Errorf("%s, %+v: got %d left, want %d", name, c, got, c.want)
 			}
 			checkInvariants(t, tab)
@@ -190,8 +197,8 @@ func TestMergeOfAnImpossibleRem(t *testing.T) {
 	for _, rem := range []uint64{1, 5, 1 << 63, 1<<64 - 1} {
 		tab := New(Config{})
 		l := define(t, tab, "a", d)
-		tab.Merge(l, now, Other{Saved: &Saved{Hash: 7, At: now + second/2, Rem: rem}, As: &d, Exact: true})
-		if got := tab.Peek(l, testKey, now, 0).Remaining; got != 4 { // 5, less a nanosecond
+		tab.Merge(l, now, Other{Saved: &Saved{Hash: testKey, At: now + second/2, Rem: rem}, As: &d, Exact: true})
+		if got := tab.remaining(l, testKey, now); got != 4 { // 5, less a nanosecond
 			t.Errorf("Rem %d: got %d left, want 4", rem, got)
 		}
 	}

@@ -14,13 +14,14 @@ import (
 func TestDeniedTakeAllConsumesNothing(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	a, b := define(t, tab, "a", tokenBucket(1, second, 5)), define(t, tab, "b", tokenBucket(1, second, 2))
-	tab.Take(b, 8, 0, 2)
+	tab.Take(b, otherKey, timeZero, events(2))
 	flushDeltas(tab, allDeltas)
 	into := make([]Result, 2)
 	for range 3 {
-		if tab.TakeAll([]Ask{{Limit: a, Hash: 7, N: 1}, {Limit: b, Hash: 8, N: 1}}, 0, into) {
+		if tab.TakeAll([]Ask{{Limit: a, Hash: testKey, N: 1}, {Limit: b, Hash: otherKey, N: 1}}, timeZero, into) {
 			t.Error("TakeAll was allowed, want a denial")
 		}
+
 		want := []Result{{OK: true, Remaining: 5}, {OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 2 * second}}
 		if !slices.Equal(into, want) {
 			t.Errorf("results %v, want %v", into, want)
@@ -29,8 +30,8 @@ func TestDeniedTakeAllConsumesNothing(t *testing.T) {
 	if got := tab.Stats().Keys; got != 1 {
 		t.Errorf("%d keys, want 1", got)
 	}
-	if all, _, _ := flushDeltas(tab, allDeltas); len(all) > 0 {
-		t.Errorf("flushed %v, want none", all)
+	if deltas, _, _ := flushDeltas(tab, allDeltas); len(deltas) > 0 {
+		t.Errorf("flushed %v, want none", deltas)
 	}
 	if allowed, denied := a.Counts(); allowed != 0 || denied != 0 {
 		t.Errorf("a: %d allowed, %d denied, want none", allowed, denied)
@@ -44,9 +45,10 @@ func TestDeniedTakeAllConsumesNothing(t *testing.T) {
 // TakeAll allows all of its takes or none. Takes of one key add up, and results are in the order of
 // the takes.
 func TestTakeAll(t *testing.T) {
+	const burst10, burst5, unlimited, blocked, undefined = 0, 1, 2, 3, 4 // the limits; both buckets refill 1 a second
 	const never, most = bucket.Never, math.MaxInt64
 	type take struct {
-		limit int // index into: a, b, unlimited, blocked, undefined
+		limit int
 		hash  uint64
 		n     int64
 	}
@@ -54,15 +56,15 @@ func TestTakeAll(t *testing.T) {
 		asks []take
 		ok   bool
 		want []Result
-		left []int64 // remaining afterwards, of keys 7 to 9 under a, and 7 under b
+		left []int64 // remaining afterwards, of keys 7 to 9 under burst10, and of key 7 under burst5
 	}{
 		"none": {asks: nil, ok: true, want: nil, left: []int64{10, 10, 10, 5}},
 		"one": {
-			asks: []take{{limit: 0, hash: 7, n: 3}}, ok: true,
+			asks: []take{{limit: burst10, hash: 7, n: 3}}, ok: true,
 			want: []Result{{OK: true, Remaining: 7, ResetAfter: 3 * second}}, left: []int64{7, 10, 10, 5},
 		},
 		"order": {
-			asks: []take{{limit: 0, hash: 9, n: 1}, {limit: 1, hash: 7, n: 2}, {limit: 0, hash: 7, n: 3}}, ok: true,
+			asks: []take{{limit: burst10, hash: 9, n: 1}, {limit: burst5, hash: 7, n: 2}, {limit: burst10, hash: 7, n: 3}}, ok: true,
 			want: []Result{
 				{OK: true, Remaining: 9, ResetAfter: second},
 				{OK: true, Remaining: 3, ResetAfter: 2 * second},
@@ -71,7 +73,7 @@ func TestTakeAll(t *testing.T) {
 			left: []int64{7, 10, 9, 3},
 		},
 		"add up": {
-			asks: []take{{limit: 0, hash: 7, n: 3}, {limit: 1, hash: 7, n: 1}, {limit: 0, hash: 7, n: 4}}, ok: true,
+			asks: []take{{limit: burst10, hash: 7, n: 3}, {limit: burst5, hash: 7, n: 1}, {limit: burst10, hash: 7, n: 4}}, ok: true,
 			want: []Result{
 				{OK: true, Remaining: 7, ResetAfter: 3 * second},
 				{OK: true, Remaining: 4, ResetAfter: second},
@@ -80,12 +82,12 @@ func TestTakeAll(t *testing.T) {
 			left: []int64{3, 10, 10, 4},
 		},
 		"too many": {
-			asks: []take{{limit: 0, hash: 7, n: 6}, {limit: 0, hash: 7, n: 4}, {limit: 0, hash: 7, n: 1}}, ok: false,
+			asks: []take{{limit: burst10, hash: 7, n: 6}, {limit: burst10, hash: 7, n: 4}, {limit: burst10, hash: 7, n: 1}}, ok: false,
 			want: []Result{{OK: true, Remaining: 10}, {OK: true, Remaining: 10}, {OK: false, Remaining: 10, RetryAfter: never}},
 			left: []int64{10, 10, 10, 5},
 		},
 		"peeks": {
-			asks: []take{{limit: 0, hash: 7, n: 0}, {limit: 0, hash: 8, n: 2}, {limit: 0, hash: 8, n: 0}}, ok: true,
+			asks: []take{{limit: burst10, hash: 7, n: 0}, {limit: burst10, hash: 8, n: 2}, {limit: burst10, hash: 8, n: 0}}, ok: true,
 			want: []Result{
 				{OK: true, Remaining: 10},
 				{OK: true, Remaining: 8, ResetAfter: 2 * second},
@@ -94,32 +96,32 @@ func TestTakeAll(t *testing.T) {
 			left: []int64{10, 8, 10, 5},
 		},
 		"unlimited": {
-			asks: []take{{limit: 2, hash: 7, n: most}, {limit: 0, hash: 7, n: 1}}, ok: true,
+			asks: []take{{limit: unlimited, hash: 7, n: most}, {limit: burst10, hash: 7, n: 1}}, ok: true,
 			want: []Result{{OK: true, Remaining: most}, {OK: true, Remaining: 9, ResetAfter: second}},
 			left: []int64{9, 10, 10, 5},
 		},
 		"blocked": {
-			asks: []take{{limit: 0, hash: 7, n: 1}, {limit: 3, hash: 7, n: 1}, {limit: 2, hash: 7, n: 1}}, ok: false,
+			asks: []take{{limit: burst10, hash: 7, n: 1}, {limit: blocked, hash: 7, n: 1}, {limit: unlimited, hash: 7, n: 1}}, ok: false,
 			want: []Result{{OK: true, Remaining: 10}, {OK: false, Remaining: 0, RetryAfter: never}, {OK: true, Remaining: most}},
 			left: []int64{10, 10, 10, 5},
 		},
 		"unknown": {
-			asks: []take{{limit: 4, hash: 7, n: 1}, {limit: 0, hash: 7, n: 1}}, ok: false,
+			asks: []take{{limit: undefined, hash: 7, n: 1}, {limit: burst10, hash: 7, n: 1}}, ok: false,
 			want: []Result{{OK: false, Remaining: 0, RetryAfter: never}, {OK: true, Remaining: 10}},
 			left: []int64{10, 10, 10, 5},
 		},
-		"overflow": {
-			asks: []take{{limit: 0, hash: 7, n: most}, {limit: 0, hash: 7, n: most}}, ok: false,
+		"integer overflow": {
+			asks: []take{{limit: burst10, hash: 7, n: most}, {limit: burst10, hash: 7, n: most}}, ok: false,
 			want: []Result{{OK: false, Remaining: 10, RetryAfter: never}, {OK: false, Remaining: 10, RetryAfter: never}},
 			left: []int64{10, 10, 10, 5},
 		},
 		"negative": {
-			asks: []take{{limit: 0, hash: 7, n: -1}, {limit: 0, hash: 8, n: 1}}, ok: true,
+			asks: []take{{limit: burst10, hash: 7, n: -1}, {limit: burst10, hash: 8, n: 1}}, ok: true,
 			want: []Result{{OK: true, Remaining: 10}, {OK: true, Remaining: 9, ResetAfter: second}},
 			left: []int64{10, 9, 10, 5},
 		},
-		"more than eight": {
-			asks: slices.Repeat([]take{{limit: 0, hash: 7, n: 1}}, 10), ok: true,
+		"more than maxStackTakes": {
+			asks: slices.Repeat([]take{{limit: burst10, hash: 7, n: 1}}, 10), ok: true,
 			want: []Result{
 				{OK: true, Remaining: 9, ResetAfter: second},
 				{OK: true, Remaining: 8, ResetAfter: 2 * second},
@@ -139,30 +141,32 @@ func TestTakeAll(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			limits := []*Limit{
 				define(t, tab, "a", tokenBucket(1, second, 10)), define(t, tab, "b", tokenBucket(1, second, 5)),
-				define(t, tab, "c", Def{Kind: Unlimited}), define(t, tab, "d", Def{Kind: Blocked}), learn(t, tab, 5, Def{}),
+				define(t, tab, "c", Def{Kind: Unlimited}), define(t, tab, "d", Def{Kind: Blocked}), learn(t, tab, limitID(5), Def{}),
 			}
 			asks := make([]Ask, len(c.asks))
 			for i, a := range c.asks {
 				asks[i] = Ask{Limit: limits[a.limit], Hash: a.hash, N: a.n}
 			}
 			into := make([]Result, len(asks))
-			if ok := tab.TakeAll(asks, 0, into); ok != c.ok || !slices.Equal(into, c.want) {
+			if ok := tab.TakeAll(asks, timeZero, into); ok != c.ok || !slices.Equal(into, c.want) {
 				t.Errorf("got %v %v\nwant %v %v", ok, into, c.ok, c.want)
 			}
+
 			left := []int64{}
 			for _, a := range []Ask{
-				{Limit: limits[0], Hash: 7, N: 0},
-				{Limit: limits[0], Hash: 8, N: 0},
-				{Limit: limits[0], Hash: 9, N: 0},
-				{Limit: limits[1], Hash: 7, N: 0},
+				{Limit: limits[burst10], Hash: 7, N: 0},
+				{Limit: limits[burst10], Hash: 8, N: 0},
+				{Limit: limits[burst10], Hash: 9, N: 0},
+				{Limit: limits[burst5], Hash: 7, N: 0},
 			} {
-				left = append(left, tab.Peek(a.Limit, a.Hash, 0, 0).Remaining)
+				left = append(left, tab.remaining(a.Limit, a.Hash, timeZero))
 			}
+
 			if !slices.Equal(left, c.left) {
 				t.Errorf("then remain %v, want %v", left, c.left)
 			}
-			if all, _, _ := flushDeltas(tab, allDeltas); !c.ok && len(all) > 0 {
-				t.Errorf("flushed %v after a denial, want nothing", all)
+			if deltas, _, _ := flushDeltas(tab, allDeltas); !c.ok && len(deltas) > 0 {
+				t.Errorf("flushed %v after a denial, want nothing", deltas)
 			}
 			checkInvariants(t, tab)
 		})
@@ -173,32 +177,35 @@ func TestTakeAll(t *testing.T) {
 // of the tables are so small that keys are evicted or use the overflow entry.
 func TestTakeAllResultsMatchUsage(t *testing.T) {
 	testkit.Long(t)
+	const small, large = 30, 5000
 	for seed := range testkit.Seeds(t, 6) {
 		rnd := rand.New(rand.NewPCG(seed, 9))
-		cfg := Config{Record: keepDeltas, MaxKeys: 30}
+		cfg := Config{Record: keepDeltas, MaxKeys: small}
 		if seed%2 == 0 {
-			cfg.MaxKeys = 5000
+			cfg.MaxKeys = large
 		}
 		tab := New(cfg)
 		limits := []*Limit{define(t, tab, "a", tokenBucket(1, second, 20)), define(t, tab, "b", tokenBucket(7, hour, 50))}
-		sum, flushed, now := int64(0), int64(0), int64(0)
+		taken, flushed, now := int64(0), int64(0), int64(0)
 		emit := func(_ *Limit, _ uint64, r Row) { flushed += r.N }
 		for range 10_000 {
 			now += rnd.Int64N(second / 10)
 			asks := make([]Ask, rnd.IntN(12))
 			into := make([]Result, len(asks))
-			want := make([]int64, len(asks))
+			wantRemaining := make([]int64, len(asks))
 			for i := range asks {
 				l := limits[rnd.IntN(2)]
 				asks[i] = Ask{Limit: l, Hash: l.Hash(string(rune(rnd.IntN(100)))), N: rnd.Int64N(3)}
 			}
+
 			ok := tab.TakeAll(asks, now, into)
 			for i, a := range asks {
 				if !ok {
 					break
 				}
-				sum += a.N
-				want[i] = into[i].Remaining
+				taken += a.N
+				wantRemaining[i] = into[i].Remaining
+
 				if !into[i].OK {
 					t.Fatalf("seed %d: TakeAll was allowed with the results %v, want all OK", seed, into)
 				}
@@ -206,11 +213,12 @@ func TestTakeAllResultsMatchUsage(t *testing.T) {
 			if denied := slices.ContainsFunc(into, func(r Result) bool { return !r.OK }); denied == ok {
 				t.Fatalf("seed %d: TakeAll = %v with the results %v, want true exactly if all are OK", seed, ok, into)
 			}
-			if cfg.MaxKeys == 5000 && ok {
+			if cfg.MaxKeys == large && ok {
 				for i := len(asks) - 1; i >= 0; i-- { // only a key's last result is its final state
 					a := asks[i]
-					if got := tab.Peek(a.Limit, a.Hash, now, 0).Remaining; got != want[i] && !slices.ContainsFunc(asks[i+1:], func(b Ask) bool { return b.Hash == a.Hash }) {
-						t.Fatalf("seed %d: %d remain, want the result's %d", seed, got, want[i])
+					takenAgain := slices.ContainsFunc(asks[i+1:], func(b Ask) bool { return b.Hash == a.Hash })
+					if got := tab.remaining(a.Limit, a.Hash, now); got != wantRemaining[i] && !takenAgain {
+						t.Fatalf("seed %d: %d remain, want the result's %d", seed, got, wantRemaining[i])
 					}
 				}
 			}
@@ -219,17 +227,17 @@ func TestTakeAllResultsMatchUsage(t *testing.T) {
 			}
 		}
 		tab.Drain(allDeltas, emit)
-		if flushed != sum {
-			t.Errorf("seed %d: flushed %d events, want the %d taken", seed, flushed, sum)
+		if flushed != taken {
+			t.Errorf("seed %d: flushed %d events, want the %d taken", seed, flushed, taken)
 		}
-		if over := tab.Stats().Overflowed; (over > 0) != (cfg.MaxKeys == 30) {
+		if over := tab.Stats().Overflowed; (over > 0) != (cfg.MaxKeys == small) {
 			t.Errorf("seed %d: %d overflowed with MaxKeys %d, want some only in the small table", seed, over, cfg.MaxKeys)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
-// The optimistic path gives the results and deltas of the general one, also when it rolls back
+// The fast path of TakeAll gives the results and deltas of the general one, also when it rolls back
 // several takes of one key.
 func TestTakeAllFastAgainstGeneral(t *testing.T) {
 	for name, d := range allAlgorithms(40, 40*second) {
@@ -239,14 +247,16 @@ func TestTakeAllFastAgainstGeneral(t *testing.T) {
 		now := int64(0)
 		for step := range 5000 {
 			now += rnd.Int64N(second)
-			var a, b []Ask
+			var fastTakes, generalTakes []Ask
 			for range 1 + rnd.IntN(maxFastTakes) {
 				hash, n := keyHash(rnd.IntN(5)), max(rnd.Int64N(3), 1)
-				a, b = append(a, Ask{Limit: fast, Hash: hash, N: n}), append(b, Ask{Limit: general, Hash: hash, N: n})
+				fastTakes = append(fastTakes, Ask{Limit: fast, Hash: hash, N: n})
+				generalTakes = append(generalTakes, Ask{Limit: general, Hash: hash, N: n})
 			}
 			var got, want [maxFastTakes]Result
-			fast.table.TakeAll(a, now, got[:])
-			general.table.TakeAllBelow(b, nil, now, want[:])
+			fast.table.TakeAll(fastTakes, now, got[:])
+			general.table.TakeAllBelow(generalTakes, nil, now, want[:]) // the general path, with no condition
+
 			if got != want {
 				t.Fatalf("%s, step %d: got %v, want %v", name, step, got, want)
 			}

@@ -8,6 +8,9 @@ import (
 // A mark is a Row that holds the time or window in which a take counted, so that a refund or delta can name
 // it.
 
+// Values of Spend's argument replicate.
+const replicated, notReplicated = true, false
+
 // Spend consumes events that a store has allowed, even beyond the limit. They are replicated once,
 // and later takes wait until the debt is repaid.
 func TestSpendIsNeverDenied(t *testing.T) {
@@ -16,13 +19,13 @@ func TestSpendIsNeverDenied(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, d)
 			now := 100 * second
-			if r := tab.Spend(l, testKey, now, 4, true); !r.OK || r.Remaining != 6 {
+			if r := tab.Spend(l, testKey, now, events(4), replicated); !r.OK || r.Remaining != 6 {
 				t.Errorf("4 of 10: got %+v, want OK and 6 remaining", r)
 			}
-			if r := tab.Spend(l, testKey, now, 9, true); !r.OK || r.Remaining != 0 || r.RetryAfter != 0 {
+			if r := tab.Spend(l, testKey, now, events(9), replicated); !r.OK || r.Remaining != 0 || r.RetryAfter != 0 {
 				t.Errorf("9 more: got %+v, want none left, and OK", r)
 			}
-			if used, ban := tab.Used(l, testKey, now); used != 13 || ban != 0 {
+			if used, ban := tab.Used(l, testKey, now); used != 4+9 || ban != 0 {
 				t.Errorf("got %d used, banned %d, want 13", used, ban)
 			}
 			if got := l.Exceeded(); got != 3 {
@@ -31,10 +34,11 @@ func TestSpendIsNeverDenied(t *testing.T) {
 			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{tab.Mark(l, now): 13}) {
 				t.Errorf("flushed %v, want 13 events", got)
 			}
-			if r := tab.Take(l, testKey, now, 1); r.OK || r.RetryAfter <= 0 || !tab.Take(l, testKey, now+r.RetryAfter, 1).OK {
+
+			if r := tab.Take(l, testKey, now, events(1)); r.OK || r.RetryAfter <= 0 || !tab.Take(l, testKey, now+r.RetryAfter, events(1)).OK {
 				t.Errorf("a take in debt: got %+v, want a denial, and success after its RetryAfter", r)
 			}
-			if allowed, denied := l.Counts(); allowed != 14 || denied != 1 {
+			if allowed, denied := l.Counts(); allowed != 4+9+1 || denied != 1 {
 				t.Errorf("counted %d, %d, want 14 allowed and 1 denied", allowed, denied)
 			}
 			checkInvariants(t, tab)
@@ -42,21 +46,22 @@ func TestSpendIsNeverDenied(t *testing.T) {
 	}
 }
 
-// A fail-open fallback spends beyond the limit and relies on Used to report a ban.
+// Used reports both a key's ban and its usage beyond the limit. The fail-open fallback of strict mode relies
+// on that.
 func TestSpendThenBan(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		now := 100 * second
 		for range 2 {
-			if r := tab.Spend(l, testKey, now, 8, true); !r.OK || r.RetryAfter != 0 {
+			if r := tab.Spend(l, testKey, now, events(8), replicated); !r.OK || r.RetryAfter != 0 {
 				t.Errorf("%s: got %+v, want 8 events", name, r)
 			}
 		}
-		if err := tab.Ban(l, testKey, now, now+second); err != nil {
+		if err := tab.Ban(l, testKey, now, endsAt(now+second)); err != nil {
 			t.Fatal(err)
 		}
-		if r := tab.Take(l, testKey, now, 1); r.OK || r.RetryAfter < second {
+		if r := tab.Take(l, testKey, now, events(1)); r.OK || r.RetryAfter < second {
 			t.Errorf("%s: got %+v of a banned key, want a denial", name, r)
 		}
 		if used, ban := tab.Used(l, testKey, now); used != 16 || ban != second {
@@ -74,8 +79,8 @@ func TestSpendWithoutReplication(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		tab.Spend(l, testKey, 100*second, 4, false)
-		tab.Spend(l, testKey, 100*second, 40, false)
+		tab.Spend(l, testKey, 100*second, events(4), notReplicated)
+		tab.Spend(l, testKey, 100*second, events(40), notReplicated)
 		if got := flushByKey(tab); len(got) != 0 {
 			t.Errorf("%s: flushed %v, want nothing", name, got)
 		}
@@ -89,11 +94,11 @@ func TestSpendAndRefund(t *testing.T) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		mark := tab.Mark(l, 100*second)
-		tab.Spend(l, testKey, 100*second, 15, true)
-		if got := tab.Refund(l, testKey, 100*second, 6, mark); got != 6 {
+		tab.Spend(l, testKey, 100*second, events(15), replicated)
+		if got := tab.Refund(l, testKey, 100*second, events(6), mark); got != 6 {
 			t.Errorf("%s: refunded %d, want 6", name, got)
 		}
-		if used, _ := tab.Used(l, testKey, 100*second); used != 9 {
+		if used, _ := tab.Used(l, testKey, 100*second); used != 15-6 {
 			t.Errorf("%s: %d used, want 9", name, used)
 		}
 		checkInvariants(t, tab)
@@ -105,40 +110,44 @@ func TestSpendAndRefund(t *testing.T) {
 func TestSpendWhereThereIsNoEntry(t *testing.T) {
 	tab := New(Config{MaxKeys: 1, Record: keepDeltas})
 	l := define(t, tab, "a", tokenBucket(10, 10*second, 10))
-	tab.Spend(l, 1, 0, 10, true)
-	tab.Spend(l, 2, 0, 3, true)
+	tab.Spend(l, key1, timeZero, events(10), replicated)
+	tab.Spend(l, key2, timeZero, events(3), replicated)
 	if got := tab.Stats().Overflowed; got != 1 {
 		t.Errorf("overflowed %d times, want once", got)
 	}
+
 	blocked := define(t, tab, "none", Def{Kind: Blocked})
-	if r := tab.Spend(blocked, 1, 0, 3, true); !r.OK {
+	if r := tab.Spend(blocked, key1, timeZero, events(3), replicated); !r.OK {
 		t.Errorf("a blocked limit: got %+v, want OK", r)
 	}
-	if used, _ := tab.Used(blocked, 1, 0); used != 0 {
+	if used, _ := tab.Used(blocked, key1, timeZero); used != 0 {
 		t.Errorf("%d used of a blocked limit, want 0", used)
 	}
 }
 
 // TakeBelow takes up to its threshold, and past it changes nothing.
 func TestTakeBelow(t *testing.T) {
+	const threshold = 8
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		now := 100 * second
-		if r, used, ok := tab.TakeBelow(l, testKey, now, 8, 8); !ok || !r.OK || used != 0 || r.Remaining != 2 {
-			t.Errorf("%s: got %+v, %d, %v, want 8 events", name, r, used, ok)
+		if r, used, decided := tab.TakeBelow(l, testKey, now, events(8), threshold); !decided || !r.OK || used != 0 || r.Remaining != 2 {
+			t.Errorf("%s: got %+v, %d, %v, want 8 events", name, r, used, decided)
 		}
-		if r, used, ok := tab.TakeBelow(l, testKey, now, 1, 8); ok || r.OK || used != 8 {
-			t.Errorf("%s: got %+v, %d, %v, want no decision, and 8 used", name, r, used, ok)
+		if r, used, decided := tab.TakeBelow(l, testKey, now, events(1), threshold); decided || r.OK || used != 8 {
+			t.Errorf("%s: got %+v, %d, %v, want no decision, and 8 used", name, r, used, decided)
 		}
 		if allowed, denied := l.Counts(); allowed != 8 || denied != 0 {
 			t.Errorf("%s: counted %d, %d, want 8 allowed and none denied", name, allowed, denied)
 		}
-		if err := tab.Ban(l, testKey, now, now+second); err != nil {
+
+		// A banned key is denied even past the threshold.
+		if err := tab.Ban(l, testKey, now, endsAt(now+second)); err != nil {
 			t.Fatal(err)
 		}
-		if r, _, ok := tab.TakeBelow(l, testKey, now, 1, 8); !ok || r.OK || r.RetryAfter < second {
-			t.Errorf("%s: got %+v, %v of a banned key, want a denial", name, r, ok)
+		if r, _, decided := tab.TakeBelow(l, testKey, now, events(1), threshold); !decided || r.OK || r.RetryAfter < second {
+			t.Errorf("%s: got %+v, %v of a banned key, want a denial", name, r, decided)
 		}
 		if _, ban := tab.Used(l, testKey, now); ban != second {
 			t.Errorf("%s: banned for %d, want a second", name, ban)

@@ -10,18 +10,18 @@ import (
 // takeStep is one of a sequence of takes of one key: n events at the time now.
 type takeStep struct {
 	now, n int64
-	want   Result // OK, Remaining, RetryAfter, ResetAfter
+	want   Result
 }
 
 // A take is allowed if the bucket holds enough events, and a denial changes nothing. Peek predicts
-// each decision. A step is {now, n, Result{OK, Remaining, RetryAfter, ResetAfter}}.
+// each decision.
 func TestTake(t *testing.T) {
 	const never = bucket.Never
 	for name, c := range map[string]struct {
 		def   Def
 		takes []takeStep
 	}{
-		"3 per second": {tokenBucket(3, 3*second, 3), []takeStep{
+		"3 per 3 s": {tokenBucket(3, 3*second, 3), []takeStep{
 			{now: 0, n: 1, want: Result{OK: true, Remaining: 2, ResetAfter: second}},
 			{now: 0, n: 2, want: Result{OK: true, Remaining: 0, ResetAfter: 3 * second}},
 			{now: 0, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: second, ResetAfter: 3 * second}},
@@ -40,17 +40,18 @@ func TestTake(t *testing.T) {
 		// Idle for ten years; costs near math.MaxInt64.
 		"ten years": {tokenBucket(1, second, 2), []takeStep{
 			{now: 0, n: 2, want: Result{OK: true, Remaining: 0, ResetAfter: 2 * second}},
-			{now: 87600 * hour, n: 1, want: Result{OK: true, Remaining: 1, ResetAfter: second}},
+			{now: 10 * 365 * 24 * hour, n: 1, want: Result{OK: true, Remaining: 1, ResetAfter: second}},
 			{now: math.MaxInt64, n: 1, want: Result{OK: false, Remaining: 2, RetryAfter: never}},
 		}},
-		"great numbers": {tokenBucket(math.MaxInt64, math.MaxInt64, math.MaxInt64), []takeStep{
+		// One event refills each nanosecond, and the burst is capped at 2^61.
+		"huge numbers": {tokenBucket(math.MaxInt64, math.MaxInt64, math.MaxInt64), []takeStep{
 			{now: 0, n: 1 << 60, want: Result{OK: true, Remaining: 1 << 60, ResetAfter: 1 << 60}},
 			{now: 0, n: math.MaxInt64, want: Result{OK: false, Remaining: 1 << 60, RetryAfter: never, ResetAfter: 1 << 60}},
 			{now: 0, n: 1 << 60, want: Result{OK: true, Remaining: 0, ResetAfter: 1 << 61}},
 			{now: 1, n: 1 << 60, want: Result{OK: false, Remaining: 1, RetryAfter: 1<<60 - 1, ResetAfter: 1<<61 - 1}},
 		}},
 		// Denials do not extend the wait.
-		"hammering": {tokenBucket(1, 10*second, 1), []takeStep{
+		"repeated denials": {tokenBucket(1, 10*second, 1), []takeStep{
 			{now: 0, n: 1, want: Result{OK: true, Remaining: 0, ResetAfter: 10 * second}},
 			{now: 1 * second, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 9 * second, ResetAfter: 9 * second}},
 			{now: 5 * second, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 5 * second, ResetAfter: 5 * second}},
@@ -82,13 +83,13 @@ func TestTake(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, c.def)
 			hash := l.Hash("key")
-			for i, k := range c.takes {
-				peek := tab.Peek(l, hash, k.now, k.n)
-				if peek.OK != k.want.OK || !peek.OK && peek != k.want {
-					t.Errorf("step %d: Peek = %+v, want the decision of %+v", i, peek, k.want)
+			for i, step := range c.takes {
+				peek := tab.Peek(l, hash, step.now, step.n)
+				if peek.OK != step.want.OK || !peek.OK && peek != step.want {
+					t.Errorf("step %d: Peek = %+v, want the decision of %+v", i, peek, step.want)
 				}
-				if got := tab.Take(l, hash, k.now, k.n); got != k.want {
-					t.Errorf("step %d: take of %d at %d = %+v, want %+v", i, k.n, k.now, got, k.want)
+				if got := tab.Take(l, hash, step.now, step.n); got != step.want {
+					t.Errorf("step %d: take of %d at %d = %+v, want %+v", i, step.n, step.now, got, step.want)
 				}
 			}
 			checkInvariants(t, tab)
@@ -99,16 +100,17 @@ func TestTake(t *testing.T) {
 func TestDenialsAndPeeksCreateNoEntry(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", tokenBucket(1, second, 5))
-	tab.Take(l, 1, 0, 6)
-	tab.Take(l, 2, 0, 0)
-	tab.Peek(l, 3, 0, 1)
-	charge(tab, l, 4, 10*second, -3, 0, 0)
-	charge(tab, l, 5, 10*second, 3, 0, 0)
+	tab.Take(l, rawHash(1), timeZero, events(6))
+	tab.Take(l, rawHash(2), timeZero, events(0))
+	tab.Peek(l, rawHash(3), timeZero, events(1))
+	tab.Charge(l, rawHash(4), 10*second, Row{N: -3, Start: timeZero}, noDebt) // a refund of an unused key
+	tab.Charge(l, rawHash(5), 10*second, Row{N: 3, Start: timeZero}, noDebt)  // already refilled
+
 	if got := tab.Stats().Keys; got != 0 {
 		t.Errorf("%d keys, want none", got)
 	}
-	if all, _, emitted := flushDeltas(tab, allDeltas); emitted || len(all) > 0 {
-		t.Errorf("flushed %v, want nothing", all)
+	if deltas, _, emitted := flushDeltas(tab, allDeltas); emitted || len(deltas) > 0 {
+		t.Errorf("flushed %v, want nothing", deltas)
 	}
 }
 
@@ -119,13 +121,14 @@ func TestSameKeyOfTwoLimits(t *testing.T) {
 	if a.Hash("key") == b.Hash("key") {
 		t.Error("the key hashes alike under both limits")
 	}
+
 	const hash = 42
 	for _, l := range []*Limit{a, b} {
-		if got := tab.Take(l, hash, 0, 1); !got.OK {
+		if got := tab.Take(l, hash, timeZero, events(1)); !got.OK {
 			t.Errorf("first take of limit %#x: got %+v, want OK", l.ID(), got)
 		}
 	}
-	if got := tab.Take(a, hash, 0, 1); got.OK {
+	if got := tab.Take(a, hash, timeZero, events(1)); got.OK {
 		t.Errorf("second take of a: got %+v, want a denial", got)
 	}
 }
@@ -135,28 +138,30 @@ func TestCounts(t *testing.T) {
 	tab := New(Config{})
 	a, b := define(t, tab, "a", tokenBucket(1, hour, 5)), define(t, tab, "b", Def{Kind: Blocked})
 	for hash := range uint64(100) {
-		hash *= 0x9e3779b97f4a7c15
-		tab.Take(a, hash, 0, 3) // allowed
-		tab.Take(a, hash, 0, 3) // denied
-		tab.Take(a, hash, 0, 9) // denied
-		tab.Take(a, hash, 0, 0)
-		tab.Peek(a, hash, 0, 1)
-		tab.Take(b, hash, 0, 2)
+		hash *= goldenRatio
+		tab.Take(a, hash, timeZero, events(3)) // allowed
+		tab.Take(a, hash, timeZero, events(3)) // denied
+		tab.Take(a, hash, timeZero, events(9)) // denied
+		tab.Take(a, hash, timeZero, events(0))
+		tab.Peek(a, hash, timeZero, events(1))
+		tab.Take(b, hash, timeZero, events(2))
 	}
+
 	for range 2 { // reading does not reset the counts
-		if allowed, denied := a.Counts(); allowed != 300 || denied != 1200 {
+		if allowed, denied := a.Counts(); allowed != 100*3 || denied != 100*(3+9) {
 			t.Errorf("a: %d allowed, %d denied, want 300 and 1200", allowed, denied)
 		}
-		if allowed, denied := b.Counts(); allowed != 0 || denied != 200 {
+		if allowed, denied := b.Counts(); allowed != 0 || denied != 100*2 {
 			t.Errorf("b: %d allowed, %d denied, want 0 and 200", allowed, denied)
 		}
 	}
-	tab.Take(b, 1, 0, math.MaxInt64)
-	tab.Take(b, 1, 0, math.MaxInt64)
-	tab.Take(a, 1, 0, math.MaxInt64)
-	tab.Take(a, 1, 0, math.MaxInt64)
+
+	tab.Take(b, key1, timeZero, math.MaxInt64)
+	tab.Take(b, key1, timeZero, math.MaxInt64)
+	tab.Take(a, key1, timeZero, math.MaxInt64)
+	tab.Take(a, key1, timeZero, math.MaxInt64)
 	for l, before := range map[*Limit]int64{a: 1200, b: 200} {
-		if _, denied := l.Counts(); denied != before+2<<32 {
+		if _, denied := l.Counts(); denied != before+2*(1<<32) {
 			t.Errorf("limit %#x: %d denied, want 2^32 more for each oversized request", l.ID(), denied)
 		}
 	}
@@ -164,7 +169,7 @@ func TestCounts(t *testing.T) {
 
 func TestHotPathAllocatesNothing(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
-	l, m := define(t, tab, "x", tokenBucket(1e9, second, 1e6)), define(t, tab, "y", tokenBucket(1, hour, 1))
+	l, tiny := define(t, tab, "x", tokenBucket(1e9, second, 1e6)), define(t, tab, "y", tokenBucket(1, hour, 1))
 	now := int64(0)
 	asks := make([]Ask, maxStackTakes)
 	for i := range asks {
@@ -172,33 +177,34 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 	}
 	into := make([]Result, len(asks))
 	emit := func(*Limit, uint64, Row) {}
-	user := []Ask{}
+	threeLimits := []Ask{}
 	for name, d := range allAlgorithms(1e6, hour) {
 		k := define(t, tab, name, d)
 		if d.Kind != Log { // a log allocates as it grows
-			user = append(user, Ask{Limit: k, Hash: k.Hash("ann"), N: 1})
+			threeLimits = append(threeLimits, Ask{Limit: k, Hash: k.Hash("ann"), N: 1})
 		}
 	}
-	fix, log := define(t, tab, "fix", fixed(1e6, hour)), define(t, tab, "log", slidingLog(1, hour))
-	mark := tab.Mark(fix, 0)
-	tab.Ban(l, l.Hash("banned"), 0, hour)
+	fixedWindow, log := define(t, tab, "fix", fixed(1e6, hour)), define(t, tab, "log", slidingLog(1, hour))
+	mark := tab.Mark(fixedWindow, timeZero)
+	tab.Ban(l, l.Hash("banned"), timeZero, endsAt(hour))
+
 	for name, f := range map[string]func(){
-		"allowed": func() { tab.Take(l, l.Hash("key"), now, 1) },
-		"denied":  func() { tab.Take(m, m.Hash("key"), now, 1) },
-		"never":   func() { tab.Take(m, m.Hash("other"), now, 2) },
-		"peek":    func() { tab.Peek(l, l.Hash("key"), now, 1) },
-		"window":  func() { tab.Take(fix, fix.Hash("key"), now, 1) },
-		"log":     func() { tab.Take(log, log.Hash("key"), now, 1) },
-		"hold":    func() { tab.Hold(fix, fix.Hash("key"), now, 1) },
-		"refund":  func() { tab.Refund(fix, fix.Hash("key"), now, 1, mark) },
-		"reset":   func() { tab.Reset(fix, fix.Hash("key"), now) },
-		"banned":  func() { tab.Take(l, l.Hash("banned"), now, 1) },
-		"three":   func() { tab.TakeAll(user, now, into) },
-		"row":     func() { tab.Charge(fix, fix.Hash("key"), now, Row{N: 1, Per: hour}, 0) },
-		"charge":  func() { charge(tab, l, l.Hash("key"), now, 1, now, second) },
-		"all":     func() { tab.TakeAll(asks, now, into) },
-		"flush":   func() { tab.Take(l, l.Hash("key"), now, 1); tab.Drain(allDeltas, emit) },
-		"sweep":   func() { tab.Sweep(now, 100, nil) },
+		"allowed":          func() { tab.Take(l, l.Hash("key"), now, events(1)) },
+		"denied":           func() { tab.Take(tiny, tiny.Hash("key"), now, events(1)) },
+		"beyond the burst": func() { tab.Take(tiny, tiny.Hash("other"), now, events(2)) },
+		"peek":             func() { tab.Peek(l, l.Hash("key"), now, events(1)) },
+		"window":           func() { tab.Take(fixedWindow, fixedWindow.Hash("key"), now, events(1)) },
+		"log":              func() { tab.Take(log, log.Hash("key"), now, events(1)) },
+		"hold":             func() { tab.Hold(fixedWindow, fixedWindow.Hash("key"), now, events(1)) },
+		"refund":           func() { tab.Refund(fixedWindow, fixedWindow.Hash("key"), now, events(1), mark) },
+		"reset":            func() { tab.Reset(fixedWindow, fixedWindow.Hash("key"), now) },
+		"banned":           func() { tab.Take(l, l.Hash("banned"), now, events(1)) },
+		"TakeAll of three": func() { tab.TakeAll(threeLimits, now, into) },
+		"window delta":     func() { tab.Charge(fixedWindow, fixedWindow.Hash("key"), now, Row{N: 1, Per: hour}, noDebt) },
+		"bucket delta":     func() { tab.Charge(l, l.Hash("key"), now, Row{N: 1, Start: now}, maxDebt(second)) },
+		"TakeAll":          func() { tab.TakeAll(asks, now, into) },
+		"flush":            func() { tab.Take(l, l.Hash("key"), now, events(1)); tab.Drain(allDeltas, emit) },
+		"sweep":            func() { tab.Sweep(now, shardCount(100), nil) },
 	} {
 		if got := testing.AllocsPerRun(1000, func() { now++; f() }); got != 0 {
 			t.Errorf("%s: %v allocations, want 0", name, got)

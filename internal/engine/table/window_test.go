@@ -10,7 +10,7 @@ import (
 )
 
 // A take is allowed if it fits the window or log, and a denial changes nothing. Peek predicts each
-// decision. A step is {now, n, Result{OK, Remaining, RetryAfter, ResetAfter}}.
+// decision.
 func TestTakeOfWindowsAndLogs(t *testing.T) {
 	const never = bucket.Never
 	for name, c := range map[string]struct {
@@ -29,13 +29,15 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 			{now: 10 * second, n: 1, want: Result{OK: true, Remaining: 2, ResetAfter: 10 * second}},
 			{now: 10 * second, n: 0, want: Result{OK: true, Remaining: 2, ResetAfter: 10 * second}},
 		}},
+		// The previous window counts in proportion to its overlap, rounded down. So the first 4 events count as 3
+		// just after 10 s, as 2 just after 12.5 s, and as 0 just after 17.5 s.
 		"sliding": {sliding(4, 10*second), []takeStep{
-			{now: 5 * second, n: 4, want: Result{OK: true, Remaining: 0, ResetAfter: 12500000001}},
-			{now: 9 * second, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: second + 1, ResetAfter: 8500000001}},
-			{now: 10 * second, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 1, ResetAfter: 7500000001}},
+			{now: 5 * second, n: 4, want: Result{OK: true, Remaining: 0, ResetAfter: 12500*ms + 1}},
+			{now: 9 * second, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: second + 1, ResetAfter: 8500*ms + 1}},
+			{now: 10 * second, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 1, ResetAfter: 7500*ms + 1}},
 			{now: 10*second + 1, n: 1, want: Result{OK: true, Remaining: 0, ResetAfter: 10 * second}},
-			{now: 12500000000, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 1, ResetAfter: 7500000001}},
-			{now: 12500000001, n: 1, want: Result{OK: true, Remaining: 0, ResetAfter: 12500000000}},
+			{now: 12500 * ms, n: 1, want: Result{OK: false, Remaining: 0, RetryAfter: 1, ResetAfter: 7500*ms + 1}},
+			{now: 12500*ms + 1, n: 1, want: Result{OK: true, Remaining: 0, ResetAfter: 12500 * ms}},
 		}},
 		"log": {slidingLog(2, 10*second), []takeStep{
 			{now: 5 * second, n: 1, want: Result{OK: true, Remaining: 1, ResetAfter: 10 * second}},
@@ -64,29 +66,29 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 		"fixed, ten years": {fixed(math.MaxInt64, second), []takeStep{
 			{now: 0, n: math.MaxInt64 - 1, want: Result{OK: true, Remaining: 1, ResetAfter: second}},
 			{now: 0, n: math.MaxInt64, want: Result{OK: false, Remaining: 1, RetryAfter: second, ResetAfter: second}},
-			{now: 87600 * hour, n: math.MaxInt64, want: Result{OK: true, Remaining: 0, ResetAfter: second}},
+			{now: 10 * 365 * 24 * hour, n: math.MaxInt64, want: Result{OK: true, Remaining: 0, ResetAfter: second}},
 		}},
 		"log, ten years": {slidingLog(math.MaxInt64, second), []takeStep{
 			{now: 0, n: math.MaxInt64 - 1, want: Result{OK: true, Remaining: 1, ResetAfter: second}},
 			{now: 0, n: 2, want: Result{OK: false, Remaining: 1, RetryAfter: second, ResetAfter: second}},
-			{now: 87600 * hour, n: math.MaxInt64, want: Result{OK: true, Remaining: 0, ResetAfter: second}},
+			{now: 10 * 365 * 24 * hour, n: math.MaxInt64, want: Result{OK: true, Remaining: 0, ResetAfter: second}},
 		}},
 		"sliding, ten years": {sliding(math.MaxInt64, second), []takeStep{
 			{now: 0, n: math.MaxInt64, want: Result{OK: true, Remaining: 0, ResetAfter: 2 * second}},
-			{now: 87600 * hour, n: math.MaxInt64, want: Result{OK: true, Remaining: 0, ResetAfter: 2 * second}},
+			{now: 10 * 365 * 24 * hour, n: math.MaxInt64, want: Result{OK: true, Remaining: 0, ResetAfter: 2 * second}},
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, c.def)
 			hash := l.Hash("key")
-			for i, k := range c.takes {
-				peek := tab.Peek(l, hash, k.now, k.n)
-				if peek.OK != k.want.OK || !peek.OK && peek != k.want {
-					t.Errorf("step %d: Peek = %+v, want the decision of %+v", i, peek, k.want)
+			for i, step := range c.takes {
+				peek := tab.Peek(l, hash, step.now, step.n)
+				if peek.OK != step.want.OK || !peek.OK && peek != step.want {
+					t.Errorf("step %d: Peek = %+v, want the decision of %+v", i, peek, step.want)
 				}
-				if got := tab.Take(l, hash, k.now, k.n); got != k.want {
-					t.Errorf("step %d: take of %d at %d = %+v, want %+v", i, k.n, k.now, got, k.want)
+				if got := tab.Take(l, hash, step.now, step.n); got != step.want {
+					t.Errorf("step %d: take of %d at %d = %+v, want %+v", i, step.n, step.now, got, step.want)
 				}
 			}
 			checkInvariants(t, tab)
@@ -99,35 +101,38 @@ func TestNoEntryWithoutUsage(t *testing.T) {
 	for name, d := range allAlgorithms(5, second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		tab.Take(l, 1, 0, 6)
-		tab.Take(l, 2, 0, 0)
-		tab.Peek(l, 3, 0, 1)
-		tab.Hold(l, 4, 0, 6)
-		tab.Hold(l, 5, 0, -1)
-		tab.Borrow(l, 6, 0, 6)
-		if got := tab.Refund(l, 7, 0, 1, tab.Mark(l, 0)); got != 0 {
+		tab.Take(l, rawHash(1), timeZero, events(6))
+		tab.Take(l, rawHash(2), timeZero, events(0))
+		tab.Peek(l, rawHash(3), timeZero, events(1))
+		tab.Hold(l, rawHash(4), timeZero, events(6))
+		tab.Hold(l, rawHash(5), timeZero, events(-1))
+		tab.Borrow(l, rawHash(6), timeZero, events(6))
+
+		if got := tab.Refund(l, rawHash(7), timeZero, events(1), tab.Mark(l, timeZero)); got != 0 {
 			t.Errorf("%s: refunded %d events of an unused key, want 0", name, got)
 		}
-		if got := tab.Reset(l, 8, 0); got != 0 {
+		if got := tab.Reset(l, rawHash(8), timeZero); got != 0 {
 			t.Errorf("%s: reset %d, want 0", name, got)
 		}
-		tab.Charge(l, 9, 50*second, Row{N: 3}, 0)               // expired
-		tab.Charge(l, 10, 50*second, Row{N: 3, Per: second}, 0) // expired
+
+		tab.Charge(l, rawHash(9), 50*second, Row{N: 3}, noDebt)               // expired
+		tab.Charge(l, rawHash(10), 50*second, Row{N: 3, Per: second}, noDebt) // expired
 		if got := tab.Stats().Keys; got != 0 {
 			t.Errorf("%s: %d keys, want none", name, got)
 		}
-		if all, _, emitted := flushDeltas(tab, allDeltas); emitted {
-			t.Errorf("%s: flushed %v, want nothing", name, all)
+		if deltas, _, emitted := flushDeltas(tab, allDeltas); emitted {
+			t.Errorf("%s: flushed %v, want nothing", name, deltas)
 		}
 		checkInvariants(t, tab)
 	}
 }
 
-// A previous window that weighs less than one event here can weigh more on a peer.
+// A reset is replicated even if the previous window counts as less than one event here, because it can count
+// as more on a peer.
 func TestResetOfAFractionIsReplicated(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", sliding(4, 10*second))
-	tab.Take(l, testKey, second, 1)
+	tab.Take(l, testKey, second, events(1))
 	flushByKey(tab)
 	if got := tab.Reset(l, testKey, 11*second); got != 0 {
 		t.Errorf("reset %d events, want 0", got)
@@ -148,45 +153,50 @@ func TestWindowsAlignToClusterTime(t *testing.T) {
 	if got, want := tab.Mark(l, 2*second), (Row{Start: 1000 * hour, Per: 10 * second}); got != want {
 		t.Errorf("Mark = %v, want %v", got, want)
 	}
-	if got := tab.Take(l, testKey, 2*second, 3); got.ResetAfter != second {
+	if got := tab.Take(l, testKey, 2*second, events(3)); got.ResetAfter != second {
 		t.Errorf("got %+v, want one second left of the window", got)
 	}
-	if got := tab.Take(l, testKey, 3*second, 3); !got.OK {
+	if got := tab.Take(l, testKey, 3*second, events(3)); !got.OK {
 		t.Errorf("in the next window: got %+v, want OK", got)
 	}
+
 	want := map[Row]int64{{Start: 1000 * hour, Per: 10 * second}: 3, {Start: 1000*hour + 10*second, Per: 10 * second}: 3}
 	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("flushed %v, want %v", got, want)
 	}
+
+	// Extreme times cause no panic, and leave the table consistent.
 	tab.SetWall(math.MaxInt64)
-	tab.Take(l, testKey, math.MaxInt64, 1)
+	tab.Take(l, testKey, math.MaxInt64, events(1))
 	tab.SetWall(math.MinInt64)
-	tab.Charge(l, testKey, math.MinInt64, Row{N: 1, Per: second}, 0)
-	tab.Charge(l, testKey, 0, Row{N: 1, Start: math.MinInt64, Per: math.MaxInt64}, 0)
-	tab.Charge(l, testKey, 0, Row{N: 1, Start: math.MaxInt64}, 0)
+	tab.Charge(l, testKey, math.MinInt64, Row{N: 1, Per: second}, noDebt)
+	tab.Charge(l, testKey, timeZero, Row{N: 1, Start: math.MinInt64, Per: math.MaxInt64}, noDebt)
+	tab.Charge(l, testKey, timeZero, Row{N: 1, Start: math.MaxInt64}, noDebt)
 	checkInvariants(t, tab)
 }
 
 // If cluster time steps back, a window's key neither gains budget nor stays locked out. Its unsent
 // delta is flushed for the window in which it now counts.
-func TestWallSteps(t *testing.T) {
+func TestClusterTimeStepsBack(t *testing.T) {
 	for name, d := range map[string]Def{"fixed": fixed(10, minute), "sliding": sliding(10, minute)} {
 		tab := New(Config{Record: keepDeltas})
 		tab.SetWall(100 * hour)
 		l := define(t, tab, name, d)
-		tab.Take(l, testKey, 0, 10)
+		tab.Take(l, testKey, timeZero, events(10))
 		tab.SetWall(92 * hour)
-		if got := tab.Take(l, testKey, 0, 1); got.OK {
+
+		if got := tab.Take(l, testKey, timeZero, events(1)); got.OK {
 			t.Errorf("%s: after the clock went back: got %+v, want a denial", name, got)
 		}
 		if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{{Start: 92 * hour, Per: minute}: 10}) {
 			t.Errorf("%s: flushed %v, want 10 events of the window at 92 h", name, got)
 		}
-		if got := tab.Take(l, testKey, 2*minute, 1); !got.OK {
+		if got := tab.Take(l, testKey, 2*minute, events(1)); !got.OK {
 			t.Errorf("%s: two windows later: got %+v, want OK", name, got)
 		}
+
 		tab.SetWall(92*hour + 11*second) // forward, in the same window
-		if got := tab.Peek(l, testKey, 2*minute, 0); got.Remaining != 9 {
+		if got := tab.Peek(l, testKey, 2*minute, events(0)); got.Remaining != 9 {
 			t.Errorf("%s: %d remain after a step forward, want 9", name, got.Remaining)
 		}
 		checkInvariants(t, tab)
@@ -196,7 +206,7 @@ func TestWallSteps(t *testing.T) {
 func TestDeltaIsFlushedOnceInItsOwnWindow(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", sliding(100, 10*second))
-	at := func(start int64) Row { return Row{Start: start * second, Per: 10 * second} }
+	windowAt := func(startSecond int64) Row { return Row{Start: startSecond * second, Per: 10 * second} }
 	wantFlushed := func(what string, want map[Row]int64) {
 		t.Helper()
 		got := flushByKey(tab)[limitKey{l, testKey}]
@@ -205,26 +215,30 @@ func TestDeltaIsFlushedOnceInItsOwnWindow(t *testing.T) {
 		}
 		checkInvariants(t, tab)
 	}
-	tab.Take(l, testKey, 5*second, 3)
-	tab.Take(l, testKey, 12*second, 4)
-	wantFlushed("two windows", map[Row]int64{at(0): 3, at(10): 4})
+
+	tab.Take(l, testKey, 5*second, events(3))
+	tab.Take(l, testKey, 12*second, events(4))
+	wantFlushed("two windows", map[Row]int64{windowAt(0): 3, windowAt(10): 4})
 	wantFlushed("again", nil)
-	tab.Take(l, testKey, 25*second, 5)
-	tab.Charge(l, testKey, 29*second, Row{N: 2, Start: 30 * second, Per: 10 * second}, 0) // a peer is a little ahead
-	tab.Take(l, testKey, 29*second, 1)
-	wantFlushed("one ahead", map[Row]int64{at(20): 6})
-	tab.Take(l, testKey, 29*second, 1)
-	tab.Take(l, testKey, 30*second, 2)
-	wantFlushed("caught up", map[Row]int64{at(20): 1, at(30): 2})
-	if got := tab.Peek(l, testKey, 30*second, 0).Remaining; got != 100-4-7 {
+
+	tab.Take(l, testKey, 25*second, events(5))
+	tab.Charge(l, testKey, 29*second, Row{N: 2, Start: 30 * second, Per: 10 * second}, noDebt) // a peer is a little ahead
+	tab.Take(l, testKey, 29*second, events(1))
+	wantFlushed("one ahead", map[Row]int64{windowAt(20): 5 + 1})
+
+	tab.Take(l, testKey, 29*second, events(1))
+	tab.Take(l, testKey, 30*second, events(2))
+	wantFlushed("caught up", map[Row]int64{windowAt(20): 1, windowAt(30): 2})
+	if got := tab.remaining(l, testKey, 30*second); got != 100-4-7 { // 4 in this window, and 7 in the previous one
 		t.Errorf("%d remain, want %d", got, 100-4-7)
 	}
+
 	// A refund of the previous window is also flushed if a peer has moved the key one window ahead.
-	tab.Charge(l, testKey, 39*second, Row{N: 1, Start: 40 * second, Per: 10 * second}, 0)
-	if got := tab.Refund(l, testKey, 39*second, 9, at(20)); got != 7 {
+	tab.Charge(l, testKey, 39*second, Row{N: 1, Start: 40 * second, Per: 10 * second}, noDebt)
+	if got := tab.Refund(l, testKey, 39*second, events(9), windowAt(20)); got != 7 {
 		t.Errorf("refunded %d of the window before, want 7", got)
 	}
-	wantFlushed("behind", map[Row]int64{at(20): -7})
+	wantFlushed("behind", map[Row]int64{windowAt(20): -7})
 }
 
 // Within a fixed window and without refunds, Remaining only falls, and stays between 0 and the
@@ -237,9 +251,10 @@ func TestRemainingNeverRises(t *testing.T) {
 		n := i % 4
 		got := tab.Take(l, testKey, i*second, n).Remaining
 		if i%7 == 0 {
-			tab.Charge(l, testKey, i*second, Row{N: i % 3, Per: minute}, 0)
-			got = tab.Peek(l, testKey, i*second, 0).Remaining
+			tab.Charge(l, testKey, i*second, Row{N: i % 3, Per: minute}, noDebt)
+			got = tab.remaining(l, testKey, i*second)
 		}
+
 		if got > last || got < 0 {
 			t.Fatalf("second %d: %d remain, want 0 to %d", i, got, last)
 		}
@@ -254,29 +269,29 @@ func TestRemainingNeverRises(t *testing.T) {
 // flushed.
 func TestDeltasTwoWindowsOldAreDropped(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
-	l := define(t, tab, "x", fixed(10, second/1000))
+	l := define(t, tab, "x", fixed(10, ms))
 	for i := range int64(5) {
-		tab.Take(l, testKey, i*second/1000, 2)
+		tab.Take(l, testKey, i*ms, events(2))
 	}
-	want := map[Row]int64{{Start: 3 * second / 1000, Per: second / 1000}: 2, {Start: 4 * second / 1000, Per: second / 1000}: 2}
+	want := map[Row]int64{{Start: 3 * ms, Per: ms}: 2, {Start: 4 * ms, Per: ms}: 2}
 	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("flushed %v, want %v", got, want)
 	}
 }
 
-// A version's cached frame is correct however cluster time moves. Fixed and calendar windows count
-// as fixed.
-func TestFramesAreKept(t *testing.T) {
-	v := newVersion(fixed(1, minute), 0, false)
+// A definition's cached window boundaries (its frame) are correct however cluster time moves. Fixed and
+// calendar windows count as fixed.
+func TestCachedFrameFollowsClusterTime(t *testing.T) {
+	v := testVersion(fixed(1, minute))
 	for _, wall := range []int64{0, 59 * second, 60 * second, 59 * second, 61 * second, -1, 3 * hour, 60 * second} {
 		if got, want := v.frameAt(wall), v.Window.Frame(wall); got != want {
 			t.Errorf("frameAt(%d) = %v, want %v", wall, got, want)
 		}
 	}
-	if newVersion(sliding(1, minute), 0, false).fixed || !v.fixed {
+	if testVersion(sliding(1, minute)).fixed || !v.fixed {
 		t.Error("version.fixed is wrong, want true for a fixed window and false for a sliding one")
 	}
-	if day := newVersion(Def{Kind: Window, Window: window.NewCalendar(1, window.Day, nil)}, 0, false); !day.fixed {
+	if day := testVersion(Def{Kind: Window, Window: window.NewCalendar(1, window.Day, nil)}); !day.fixed {
 		t.Error("version.fixed is false for a calendar window, want true")
 	}
 }
