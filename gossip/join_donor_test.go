@@ -282,16 +282,19 @@ func TestJoinDeadline(t *testing.T) {
 		w.skipRepair = true
 		all := newCluster(w, 3)
 		joiner := w.addNode("n", startsJoining, func(c *Config) { c.JoinTimeout = timeout })
+		began := w.now
 		connect(append(all, joiner)...)
 		w.runUntilChunks(joiner, loaded, func() {})
 
 		// All further chunks are lost.
-		began := w.now
 		for range 5000 {
 			w.intercept(func(p packet) bool { return p.frame().header.kind == kindChunk })
 			w.runFor(ms)
+			if waited := w.now - began; waited < timeout && !joiner.Joining() {
+				t.Fatalf("the join ended after %d ms, want %d", waited/ms, timeout/ms)
+			}
 		}
-		if joiner.Joining() || joiner.Missing() != Chunks-loaded || w.now-began < timeout {
+		if joiner.Joining() || joiner.Missing() != Chunks-loaded {
 			t.Errorf("got joining %v, %d chunks missing; want false, %d", joiner.Joining(), joiner.Missing(), Chunks-loaded)
 		}
 		if !slices.ContainsFunc(joiner.notes, func(m Note) bool { return strings.Contains(m.Text, "state transfer timed out") }) {

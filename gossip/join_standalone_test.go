@@ -42,6 +42,7 @@ func TestStandaloneNodeJoins(t *testing.T) {
 	w.autoRedial = true
 	standalone := addStandalone(w, "l", 1, 2)
 	a, b := addEstablishedPair(w)
+	fromOwnJoin := len(b.chunks)
 
 	connect(standalone, a, b)
 	w.runFor(100 * ms)
@@ -51,10 +52,8 @@ func TestStandaloneNodeJoins(t *testing.T) {
 
 	w.runFor(3000 * ms)
 	w.checkCount(1+2+30, standalone, a, b)
-	for _, n := range []*node{a, b} {
-		if len(n.chunks) > 0 && n == a {
-			t.Errorf("%s received a state transfer, want none for the cluster's first node", n.name)
-		}
+	if len(a.chunks) > 0 || len(b.chunks) > fromOwnJoin {
+		t.Errorf("the cluster's nodes received %d and %d more snapshots, want none", len(a.chunks), len(b.chunks)-fromOwnJoin)
 	}
 }
 

@@ -53,6 +53,7 @@ func TestLateRecordsOfADeadPeerAreRelayed(t *testing.T) {
 	}
 	a.tick()
 	lateBatches := w.intercept(func(p packet) bool { return sentBy(a, kindBatch)(p) && p.to == b })
+	w.intercept(sentBy(a, kindBatch)) // c's copies are lost, so only a relay can reach it
 
 	w.crash(a)
 	b.markDead(a)
