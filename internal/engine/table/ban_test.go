@@ -158,7 +158,10 @@ func TestBanNeedsNoEntry(t *testing.T) {
 		t.Errorf("%d takes went to the overflow entry, want none", got)
 	}
 
-	tab.Charge(l, bannedEarly, 2*minute, Row{N: 3, Start: 2 * minute}, noDebt) // a ban does not stop remote deltas
+	tab.Charge(l, bannedEarly, 2*minute, Row{N: 3, Start: 2 * minute}, noDebt)
+	if used, _ := tab.Used(l, bannedEarly, 2*minute); used != 3 {
+		t.Errorf("got %d used, want 3, because a ban does not stop remote deltas", used)
+	}
 	if got := tab.Peek(l, bannedEarly, hour, events(0)); !got.OK {
 		t.Errorf("after the ban: got %+v, want OK", got)
 	}

@@ -219,11 +219,11 @@ func checkInvariants(t testing.TB, tab *Table) {
 	if bans != tab.Stats().Bans {
 		t.Fatalf("counted %d bans, Stats says %d", bans, tab.Stats().Bans)
 	}
-	if keys != tab.Stats().Keys {
-		t.Fatalf("counted %d keys, Stats says %d", keys, tab.Stats().Keys)
-	}
 	if keys > tab.Stats().MaxKeys {
 		t.Fatalf("%d keys, more than MaxKeys %d", keys, tab.Stats().MaxKeys)
+	}
+	if keys != tab.Stats().Keys {
+		t.Fatalf("counted %d keys, Stats says %d", keys, tab.Stats().Keys)
 	}
 }
 

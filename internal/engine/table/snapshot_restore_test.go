@@ -159,11 +159,11 @@ func TestRestoreKeepsANegativeCount(t *testing.T) {
 			t.Errorf("%s: got %d left, want 44 of 50", name, got)
 		}
 
-		tab.Dump(now, func(_ *Limit, s *Saved) {
-			if s.Counts != [3]int64{10 - 4, 3} {
-				t.Errorf("%s: got counts %v, want 6 and 3", name, s.Counts)
-			}
-		})
+		var counts [3]int64
+		tab.Dump(now, func(_ *Limit, s *Saved) { counts = s.Counts })
+		if counts != [3]int64{10 - 4, 3} {
+			t.Errorf("%s: got counts %v, want 6 and 3", name, counts)
+		}
 	}
 }
 

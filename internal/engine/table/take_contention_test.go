@@ -18,11 +18,14 @@ func TestYieldStaysLocal(t *testing.T) {
 		t.Errorf("the snapshot is full at %d, want %d", fullAt, second)
 	}
 
+	var measured uint32
 	tab.Measure(timeZero, minHash, maxHash, Tolerance{Delay: second}, func(_ *Limit, _ *Def, _ uint64, value uint32) {
-		if value != MeasureSteps { // the value of a refill time that equals the tolerance
-			t.Errorf("Measure = %d, want %d", value, MeasureSteps)
-		}
+		measured += value
 	})
+	if measured != MeasureSteps { // the value of a refill time that equals the tolerance
+		t.Errorf("Measure = %d, want %d", measured, MeasureSteps)
+	}
+
 	peer := Other{Saved: &Saved{Hash: hash, At: second}, As: l.Def()}
 	if d := tab.Compare(l, timeZero, peer, Tolerance{}); d != (Difference{}) {
 		t.Errorf("Compare with the same usage = %+v, want no difference", d)

@@ -88,8 +88,11 @@ func TestWallClockJumpsOnStandaloneNode(t *testing.T) {
 			}
 
 			// A sliding window counts the usage for one more hour.
-			if w.advance(hour); w.Peek(node0, firstLimit, firstKey) != 50 {
-				t.Errorf("algorithm %d, %d s: got %d left an hour later, want 50", l.Algorithm, jump/Second, w.Peek(node0, firstLimit, firstKey))
+			if err := w.Run(hour); err != nil {
+				t.Error(err)
+			}
+			if got := w.Peek(node0, firstLimit, firstKey); got != 50 {
+				t.Errorf("algorithm %d, %d s: got %d left an hour later, want 50", l.Algorithm, jump/Second, got)
 			}
 		}
 	}
