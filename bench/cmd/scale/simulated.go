@@ -11,7 +11,7 @@ import (
 // time.
 func simulate(log *result.Log, scenario string, nodes int, rate int64, lasts time.Duration, seed uint64) {
 	const peer = "simulated"
-	g, err := sim.Scale(sim.Crowd{
+	g, err := sim.Scale(sim.ScaleOptions{
 		Nodes: nodes, Keys: 100, Rate: rate, Demand: 2, Delay: sim.Millisecond,
 		Lasts: int64(lasts) + 2*sim.Second, Seed: seed,
 	})
@@ -25,7 +25,7 @@ func simulate(log *result.Log, scenario string, nodes int, rate int64, lasts tim
 	log.Note(scenario, peer, "heap", "kB", g.Heap/1e3)
 	log.Note(scenario, peer, "lag", "ms", float64(g.Lag)/1e6)
 	log.Note(scenario, peer, "excess", "events", float64(g.Excess))
-	log.Note(scenario, peer, "admitted", "%", 100*g.Admitted)
+	log.Note(scenario, peer, "admitted", "%", 100*g.Allowed)
 	log.Note(scenario, peer, "settled", "ms", float64(g.Settled)/1e6)
 	log.Note(scenario, "model", "batches", "1/s", g.ModelBatches)
 	log.Note(scenario, "model", "sent", "kB/s", g.ModelBytes/1e3)

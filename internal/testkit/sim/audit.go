@@ -130,7 +130,7 @@ func (n *Node) receive(from *Node, data []byte) {
 		w.failf("%v→%v: %v", from, n, err)
 	}
 	if n.finishTransfer(); !joining && n.engine.Joining() {
-		w.reach(Turned)
+		w.reach(Rejoins)
 	}
 	n.auditRecords(f.kind)
 	n.audit(from, f, before, ledger.Lost()-lost)
@@ -284,7 +284,7 @@ func (n *Node) checkApplied(from *Node, keys []int, before, after []appliedSeq) 
 		case from.windowExpired(s):
 			w.reach(Over)
 		case from.mayHaveDropped(s, missing):
-			w.reach(Untold)
+			w.reach(StaleDeltas)
 		default:
 			w.failf("%v applied (%d, %d] of %v with %d events missing of %v", n, first, last, from, missing, s)
 		}

@@ -171,7 +171,7 @@ func (w *World) discardedAnywhere() int64 { return 2 * (w.Stats.Forgiven + w.dro
 func (w *World) recordDiscards(n *Node) {
 	now := n.table.Stats().Forgiven
 	if now > n.book.discarded {
-		w.reach(Forgave)
+		w.reach(Discarded)
 	}
 	w.Stats.Forgiven += now - n.book.discarded
 	n.book.discarded = now

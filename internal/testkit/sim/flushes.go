@@ -93,6 +93,6 @@ func (n *Node) recordDisplaced(at int, events int64) {
 	n.recordLocal(at, -events)
 	k.window(s.start).stray += events
 	n.w.Stats.Swallowed += max(events, 0)
-	n.w.reach(Swallows)
+	n.w.reach(ClockJumps)
 	n.w.tracef("%v's clock jump displaces %d of %v", n, events, s)
 }

@@ -20,7 +20,7 @@ func (w *World) Hold(host int, a Request, ttl int64) *globalHold {
 	req, now := n.request(op.Hold, k, a.N), n.now()
 	req.TTL = ttl
 	r := n.apply(req)
-	if r.OK && w.opts.Mutant.Told {
+	if r.OK && w.opts.Mutant.HoldAsDelta {
 		mark := r.Receipt.Mark
 		n.table.Charge(l, req.Hash, now, table.Row{N: -a.N, Start: mark.Start, Per: mark.Per}, 0)
 		n.table.Take(l, req.Hash, now, a.N)

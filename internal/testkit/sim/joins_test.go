@@ -40,7 +40,7 @@ func TestJoinUnderLoad(t *testing.T) {
 			w.Drive(Load{PerSecond: 150, Most: 3, NonTakeShare: 0.3}, 3*Second)
 			w.advance(500 * Millisecond)
 
-			before := w.Stats.Reached[TakenOver]
+			before := w.Stats.Reached[Transfers]
 			for i, host := range hosts {
 				w.After(int64(i)*5*Millisecond, func() { w.crash(host) })
 				w.After(300*Millisecond+int64(i)*5*Millisecond, func() { w.restart(host) })
@@ -50,7 +50,7 @@ func TestJoinUnderLoad(t *testing.T) {
 			}
 
 			w.checkNoLoss(t)
-			if got := w.Stats.Reached[TakenOver] - before; got < 3*len(hosts) {
+			if got := w.Stats.Reached[Transfers] - before; got < 3*len(hosts) {
 				t.Errorf("%s: got %d state transfers, want at least %d", name, got, 3*len(hosts))
 			}
 			if len(hosts) > 1 && w.Stats.Reached[Together] == 0 {

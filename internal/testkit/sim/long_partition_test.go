@@ -64,7 +64,7 @@ func TestLongPartition(t *testing.T) {
 		sum.Add(&w.Stats)
 	}
 
-	staleDeltas, equalWindows, equalLogs := sum.Reached[Untold], sum.Reached[Windows], sum.Reached[Logs]
+	staleDeltas, equalWindows, equalLogs := sum.Reached[StaleDeltas], sum.Reached[Windows], sum.Reached[Logs]
 	if staleDeltas == 0 || equalWindows < 2*runs || equalLogs == 0 {
 		t.Errorf("got %d stale deltas dropped, %d equal windows and %d equal logs, want at least 1, %d and 1",
 			staleDeltas, equalWindows, equalLogs, 2*runs)

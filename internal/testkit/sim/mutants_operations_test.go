@@ -42,9 +42,9 @@ func oneWindow() Mutant {
 	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return windowMergingTable{t} }}
 }
 
-// holdAlsoAsDelta replicates a hold's events twice: in its record, and as a delta. Mutant.Told makes the
+// holdAlsoAsDelta replicates a hold's events twice: in its record, and as a delta. Mutant.HoldAsDelta makes the
 // simulator replace the events of each allowed hold with an ordinary take, which the table reports to the peers.
-func holdAlsoAsDelta() Mutant { return Mutant{Told: true} }
+func holdAlsoAsDelta() Mutant { return Mutant{HoldAsDelta: true} }
 
 // nonExpiringTable ignores the refunds of expired holds.
 type nonExpiringTable struct {

@@ -35,7 +35,7 @@ func (w *World) observeFirst(n *Node) {
 
 // observeTransfer marks a transfer, a change of donor and concurrent joins.
 func (w *World) observeTransfer(n, donor *Node) {
-	w.reach(TakenOver)
+	w.reach(Transfers)
 	if n.lastDonor != nil && n.lastDonor != donor {
 		w.reach(OtherDonors)
 	}

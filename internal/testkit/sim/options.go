@@ -47,13 +47,13 @@ type Net struct {
 // Mutant breaks rules of the protocol from outside, to show that the oracle notices.
 // The zero Mutant breaks none.
 type Mutant struct {
-	Table   func(*Node, replica.Table) replica.Table    // put between each engine and its table
-	Compose func(a, b gossip.Entry) gossip.Entry        // instead of the engine's
-	Send    func(w *World, from, to *Node, data []byte) // sees each frame as it is sent
-	Deliver func(w *World, from, to *Node, data []byte) []byte
-	File    func(*file)    // sees each file before it is read
-	Skip    ownership.Rule // handover rules that engines ignore
-	Told    bool           // a hold's events are also replicated as a delta
+	Table       func(*Node, replica.Table) replica.Table    // put between each engine and its table
+	Compose     func(a, b gossip.Entry) gossip.Entry        // instead of the engine's
+	Send        func(w *World, from, to *Node, data []byte) // sees each frame as it is sent
+	Deliver     func(w *World, from, to *Node, data []byte) []byte
+	File        func(*file)    // sees each file before it is read
+	Skip        ownership.Rule // handover rules that engines ignore
+	HoldAsDelta bool           // a hold's events are also replicated as a delta
 }
 
 func (o Options) withDefaults() Options {

@@ -27,7 +27,7 @@ func TestOwnerSeeds(t *testing.T) {
 	for seed := range seeds(t, testkit.Size(40, 200, 800)) {
 		w := checkOwnerSeed(t, seed, traceOutput())
 		seen["allowed takes"] += w.Stats.Takes
-		seen["denied takes"] += w.Stats.Refused
+		seen["denied takes"] += w.Stats.Denied
 		seen["changes of owner"] += w.handovers
 		seen["joins"] += len(w.origins) - 1
 		seen["leaves"] += len(w.dead) - len(w.crashed)

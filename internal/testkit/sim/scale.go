@@ -13,9 +13,9 @@ import (
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-// A Crowd is the workload of [Scale]. The limit is Rate events per second, with a burst of Rate.
+// ScaleOptions is the workload of [Scale]. The limit is Rate events per second, with a burst of Rate.
 // Each of Keys keys gets Demand times that rate, at random nodes.
-type Crowd struct {
+type ScaleOptions struct {
 	Nodes  int
 	Keys   int
 	Rate   int64
@@ -33,7 +33,7 @@ type Growth struct {
 	Heap                   float64 // bytes of memory in use for a node
 	Lag                    int64   // ns, replication lag plus a round trip: the mean over all pairs
 	Excess                 int64   // events allowed beyond burst and rate over any interval: the worst key
-	Admitted               float64 // a share of what one central bucket allows of the same takes
+	Allowed                float64 // a share of what one central bucket allows of the same takes
 	Settled                int64   // ns from the last take until all had acknowledged all
 
 	ModelBatches, ModelBytes, ModelExcess float64
@@ -41,7 +41,7 @@ type Growth struct {
 
 // Scale runs real engines, tables and logs in virtual time. It has no oracle, so it can run clusters
 // that are too large for a [World]. It fails if some update is never replicated.
-func Scale(c Crowd) (Growth, error) {
+func Scale(c ScaleOptions) (Growth, error) {
 	before := heapInUse()
 	f := newField(c)
 	if err := f.connectAll(); err != nil {
@@ -74,7 +74,7 @@ func heapInUse() int64 {
 // model predicts the traffic: updates go to each peer as they arise, but only every g,
 // with an entry for each key that was taken of since; at the limit, where all is urgent, what
 // is too much is what the others spend in τ + g.
-func (g *Growth) model(c Crowd) {
+func (g *Growth) model(c ScaleOptions) {
 	const perBatch, perEntry = 80, 12
 	n, keys := float64(c.Nodes), float64(c.Keys)
 	gap := max(0.002, 0.0005*n)
@@ -87,7 +87,7 @@ func (g *Growth) model(c Crowd) {
 
 // field is a crowd at work.
 type field struct {
-	Crowd
+	ScaleOptions
 	now    int64
 	rand   *rand.Rand
 	queue  queue
@@ -105,8 +105,8 @@ type member struct {
 	next  int64 // when a step is due; an event stands for it
 }
 
-func newField(c Crowd) *field {
-	f := &field{Crowd: c, now: Second, rand: rand.New(rand.NewPCG(c.Seed, 0x5343414c))}
+func newField(c ScaleOptions) *field {
+	f := &field{ScaleOptions: c, now: Second, rand: rand.New(rand.NewPCG(c.Seed, 0x5343414c))}
 	for i := range c.Nodes {
 		f.nodes = append(f.nodes, f.member(uint64(i+1)))
 	}
@@ -239,7 +239,7 @@ func (f *field) load() (g Growth) {
 	per := float64(f.Nodes) * float64(f.now-began) / 1e9
 	g.CPU = time.Since(cpu).Seconds() / per
 	g.Batches, g.Frames, g.Bytes = float64(f.batches)/per, float64(f.frames)/per, float64(f.bytes)/per
-	g.Admitted = float64(admitted) / float64(max(expected, 1))
+	g.Allowed = float64(admitted) / float64(max(expected, 1))
 	g.Lag = f.lag()
 	return g
 }

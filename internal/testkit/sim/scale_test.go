@@ -11,14 +11,14 @@ import (
 func TestScale(t *testing.T) {
 	for _, nodes := range []int{2, 7} {
 		// Each key has a limit of 100 per second, and gets twice that.
-		result, err := Scale(Crowd{Nodes: nodes, Keys: 20, Rate: 100, Demand: 2, Delay: Millisecond, Lasts: 3 * Second, Seed: 1})
+		result, err := Scale(ScaleOptions{Nodes: nodes, Keys: 20, Rate: 100, Demand: 2, Delay: Millisecond, Lasts: 3 * Second, Seed: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		t.Logf("%d nodes: %+v", nodes, result)
-		if result.Admitted < 0.97 || result.Admitted > 1.05 {
-			t.Errorf("%d nodes allowed %.3f of what a central bucket does, want 0.97 to 1.05", nodes, result.Admitted)
+		if result.Allowed < 0.97 || result.Allowed > 1.05 {
+			t.Errorf("%d nodes allowed %.3f of what a central bucket does, want 0.97 to 1.05", nodes, result.Allowed)
 		}
 		if most := 2*int64(nodes) + 5; result.Excess > most {
 			t.Errorf("%d nodes: %d events too many, want at most %d", nodes, result.Excess, most)
@@ -41,7 +41,7 @@ func TestManyNodes(t *testing.T) {
 	if err != nil || nodes < 2 {
 		t.Fatalf("STINT_NODES=%s: want a number, 2 or more", text)
 	}
-	result, err := Scale(Crowd{Nodes: nodes, Keys: 100, Rate: 100, Demand: 2, Delay: Millisecond, Lasts: 4 * Second, Seed: 1})
+	result, err := Scale(ScaleOptions{Nodes: nodes, Keys: 100, Rate: 100, Demand: 2, Delay: Millisecond, Lasts: 4 * Second, Seed: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -95,8 +95,8 @@ func TestSeeds(t *testing.T) {
 
 // checkCoverage checks that the seeds together have reached every [Mark], that is, every rare code path.
 func checkCoverage(t *testing.T, s *Stats) {
-	if s.Takes == 0 || s.Refused == 0 {
-		t.Errorf("got %d allowed and %d denied takes, want some of each", s.Takes, s.Refused)
+	if s.Takes == 0 || s.Denied == 0 {
+		t.Errorf("got %d allowed and %d denied takes, want some of each", s.Takes, s.Denied)
 	}
 	for m, n := range s.Reached {
 		if n == 0 && testkit.Size(false, true, true) { // the quick size has too few seeds

@@ -99,7 +99,7 @@ func (n *Node) checkDecision(k *key, events int64, before, r table.Result) {
 		w.failf("%v locks key %d out for %d ms", n, k.index, r.RetryAfter/Millisecond)
 	}
 	if !r.OK {
-		w.Stats.Refused++
+		w.Stats.Denied++
 	}
 }
 

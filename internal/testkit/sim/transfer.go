@@ -203,7 +203,7 @@ func (n *Node) inheritKey(k *key, g *keyCopy, how mergeMode) {
 	}
 	n.inheritHolds(k, g, how)
 	if b.inexact[k.index] = g.inexact || partly || how == byMaximum; b.inexact[k.index] {
-		w.reach(Vague)
+		w.reach(PartialMerges)
 	}
 	if b.timeError[k.index] = max(b.timeError[k.index], g.timeError); how == byReplacement {
 		b.timeError[k.index] = g.timeError
