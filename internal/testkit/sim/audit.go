@@ -76,7 +76,7 @@ func (t *audited) DropCredit(l *table.Limit, hash uint64, now int64) {
 	n.w.displaced[n.w.counterOf(k.index, start, limit.Per)] = true
 }
 
-// Watch records what the node yields.
+// Watch records how much refill the node yields, that is, leaves to its peers under overload.
 func (t *audited) Watch(key table.Key, now int64, decide func(table.Contention) (int64, bool)) bool {
 	k := t.n.w.keyOf(key.Limit, key.Hash)
 	delete(t.n.book.yielded, k)

@@ -49,7 +49,7 @@ func TestBalancesAgree(t *testing.T) {
 		for _, n := range w.nodes {
 			clear(n.book.yielded)
 		}
-		if err := w.checkQuiet(); err != nil {
+		if err := w.checkIdle(); err != nil {
 			t.Error(err)
 		}
 	}

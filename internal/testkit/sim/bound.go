@@ -48,7 +48,7 @@ func (n *Node) theta(k *key, p keyState, at int64) int64 {
 
 // checkBound checks the overshoot bound for reachable peers and a constant delay τ. From each other
 // node j, a node lacks at most θⱼ − 1 events as of t−τ−g, plus what j has consumed since.
-func (w *World) checkBound(n *Node, k *key, excess float64, unreceived int64) {
+func (w *World) checkBound(n *Node, k *key, overshoot float64, unreceived int64) {
 	bound := int64(0)
 	for _, j := range w.nodes {
 		if j != n {
@@ -57,11 +57,11 @@ func (w *World) checkBound(n *Node, k *key, excess float64, unreceived int64) {
 			bound += j.theta(k, p, at) - 1 + j.book.allowed[k.index] - p.consumed
 		}
 	}
-	if unreceived > bound || excess > float64(bound)+w.slack(k) {
-		w.failOvershoot("%v overspends key %d by %.3f events, with %d not received: the bound is %d", n, k.index, excess, unreceived, bound)
+	if unreceived > bound || overshoot > float64(bound)+w.slack(k) {
+		w.failOvershoot("%v overspends key %d by %.3f events, with %d not received: the bound is %d", n, k.index, overshoot, unreceived, bound)
 	}
 	w.Stats.Bound = max(w.Stats.Bound, bound)
 	if bound > 0 {
-		w.Stats.Nearest = math.Max(w.Stats.Nearest, excess/float64(bound))
+		w.Stats.Nearest = math.Max(w.Stats.Nearest, overshoot/float64(bound))
 	}
 }

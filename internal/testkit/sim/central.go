@@ -24,9 +24,9 @@ func (c *central) used(at int64, interval float64) float64 {
 	return math.Max(0, c.full-float64(at)) / interval
 }
 
-// trueWindow is a window aligned to true time. count is the events allowed during it, and stray is
+// trueWindow is a window aligned to true time. count is the events allowed during it, and misplaced is
 // the part that nodes with wrong clocks counted in another window.
-type trueWindow struct{ count, stray int64 }
+type trueWindow struct{ count, misplaced int64 }
 
 func (k *key) window(start int64) *trueWindow {
 	t := k.trueWindows[start]
@@ -48,7 +48,7 @@ func (w *World) consumeCentrally(k *key, events, start int64) {
 		t := k.window(k.windowStart(w.trueTime()))
 		t.count += events
 		if start != k.windowStart(w.trueTime()) {
-			t.stray += events
+			t.misplaced += events
 		}
 	}
 }
@@ -66,9 +66,9 @@ func (w *World) refundCentrally(k *key, events, start int64) {
 	}
 }
 
-// excess returns the overshoot of a key, in events: its usage above B + R·t in the worst interval
+// overshoot returns the overshoot of a key, in events: its usage above B + R·t in the worst interval
 // that ends now, or above the limit of the current window.
-func (w *World) excess(k *key) float64 {
+func (w *World) overshoot(k *key) float64 {
 	most := float64(k.capacity())
 	switch {
 	case k.windows():
@@ -94,25 +94,25 @@ func (n *Node) unreceived(k *key) int64 {
 // unreceivedAt is like unreceived, for one counter.
 func (n *Node) unreceivedAt(at int) int64 { return n.w.total.at(at) - n.book.known.at(at) }
 
-// checkExcess checks the part of the overshoot bound that holds on any network: a take exceeds the
+// checkOvershoot checks the part of the overshoot bound that holds on any network: a take exceeds the
 // limit only by usage that its node has not received, or has discarded as late. The bound allows for
 // refunds, which can arrive before their takes. Windows that a node with a wrong clock counts
 // differently are skipped.
-func (w *World) checkExcess(n *Node, k *key, at int) {
+func (w *World) checkOvershoot(n *Node, k *key, at int) {
 	if k.changed || n.book.inexact[k.index] || k.windows() && (w.displaced[at] || w.counters[at].start != k.windowStart(w.trueTime())) {
 		return
 	}
-	excess, unreceived := w.excess(k), n.unreceived(k)
-	w.Stats.Excess = math.Max(w.Stats.Excess, excess)
+	overshoot, unreceived := w.overshoot(k), n.unreceived(k)
+	w.Stats.Excess = math.Max(w.Stats.Excess, overshoot)
 	most := float64(unreceived+w.discarded(n)) + n.book.refilled[k.index] + n.slack(k)
 	if k.windows() {
 		most = n.windowBound(k, at)
 	}
-	if excess > most+float64(k.refunded) {
-		w.failOvershoot("%v overspends key %d by %.3f events, with %d not received", n, k.index, excess, unreceived)
+	if overshoot > most+float64(k.refunded) {
+		w.failOvershoot("%v overspends key %d by %.3f events, with %d not received", n, k.index, overshoot, unreceived)
 	}
 	if w.opts.CheckFullBound {
-		w.checkBound(n, k, excess, unreceived)
+		w.checkBound(n, k, overshoot, unreceived)
 	}
 }
 
@@ -121,14 +121,14 @@ func (w *World) checkExcess(n *Node, k *key, at int) {
 // previous window that corresponds to the node's clock error.
 func (n *Node) windowBound(k *key, at int) float64 {
 	w, start := n.w, n.w.counters[at].start
-	most := float64(n.unreceivedAt(at) + max(k.window(start).stray, 0))
+	most := float64(n.unreceivedAt(at) + max(k.window(start).misplaced, 0))
 	if k.Algorithm == SlidingWindow {
 		before := w.counterOf(k.index, start-k.Per, k.Per)
 		off := math.Abs(float64(n.clusterTime()-w.trueTime())) / float64(k.Per)
 		if w.displaced[before] {
 			return math.Inf(1)
 		}
-		most += float64(max(n.unreceivedAt(before), 0)+max(k.window(start-k.Per).stray, 0)) + float64(max(n.book.known.at(before), 0))*off + 1
+		most += float64(max(n.unreceivedAt(before), 0)+max(k.window(start-k.Per).misplaced, 0)) + float64(max(n.book.known.at(before), 0))*off + 1
 	}
 	return most
 }

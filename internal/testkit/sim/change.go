@@ -62,15 +62,15 @@ func (n *Node) checkUsageKept(k *key, old, l Limit, left int64) {
 }
 
 // rollOut changes a limit on some nodes, and later on all present and future nodes.
-func (w *World) rollOut(limit int, last int64) {
+func (w *World) rollOut(limit int, duration int64) {
 	l := w.randomChange(w.opts.Limits[limit])
-	begin := w.between(0, last/2)
+	begin := w.between(0, duration/2)
 	for host := range w.nodes {
 		if w.chance(0.5) {
-			w.After(begin+w.between(0, last/8), func() { w.Change(host, limit, l) })
+			w.After(begin+w.between(0, duration/8), func() { w.Change(host, limit, l) })
 		}
 	}
-	w.After(begin+w.between(0, last/3), func() { w.ChangeAll(limit, l) })
+	w.After(begin+w.between(0, duration/3), func() { w.ChangeAll(limit, l) })
 }
 
 // ChangeAll redefines a limit on all nodes, including those that start later.

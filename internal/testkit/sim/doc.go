@@ -2,7 +2,8 @@
 // one goroutine in virtual time. The network drops, duplicates, reorders and delays frames, and
 // partitions. Members crash, are wrongly declared dead and return. As in package stint, every node
 // runs repair, hands over before a graceful leave, and saves the provenance and basis of its counts.
-// An oracle checks every event.
+// An oracle checks every event against its own record of what each node has allowed, sent and
+// applied, which is that node's book (book.go).
 //
 // A [World] has one event queue, ordered by time and sequence, and one random source, so a seed
 // always produces the same trace. As in package stint, an engine steps at its deadline, after
@@ -22,8 +23,8 @@
 //     and sliding logs always match a naive model, and nodes agree on current windows
 //     (tally.go, counts.go).
 //   - Agreement. In an idle cluster, all nodes come to count the same usage of each key whose limit
-//     remembers a minute or more. That is what their log records add up to, give or take the key's
-//     refunds and settlements (quiet.go).
+//     has a period of a minute or more. That is what their log records add up to, give or take the
+//     key's refunds and settlements (quiet.go).
 //   - The overshoot bound. No allowed take exceeds the cluster-wide limit by more than the
 //     usage that its node has not received (central.go). With reachable peers, constant delay τ
 //     and batch interval g, each peer adds at most θ − 1 unflushed events plus its usage in the

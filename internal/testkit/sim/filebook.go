@@ -12,34 +12,34 @@ func (n *Node) recordFile(f *file, was int64) {
 	n.w.reach(Files)
 	off := n.clock.read(f.began) - was
 	for _, k := range n.w.keys {
-		if g := f.keys[k.index]; g != nil {
-			n.recordFileKey(f, k, g, max(off, -off))
+		if copied := f.keys[k.index]; copied != nil {
+			n.recordFileKey(f, k, copied, max(off, -off))
 		}
 	}
 }
 
-func (n *Node) recordFileKey(f *file, k *key, g *keyCopy, off int64) {
+func (n *Node) recordFileKey(f *file, k *key, copied *keyCopy, off int64) {
 	b, l := &n.book, n.limit(k)
-	for _, origin := range slices.Sorted(maps.Keys(g.origins)) {
-		n.replaceAccount(k, origin, g.origins[origin], byReplacement)
+	for _, origin := range slices.Sorted(maps.Keys(copied.origins)) {
+		n.replaceAccount(k, origin, copied.origins[origin], byReplacement)
 	}
-	b.inexact[k.index], b.fullAt[k.index], b.timeError[k.index] = g.inexact, g.fullAt, g.timeError+off
-	b.refilled[k.index], b.copiedAt[k.index] = g.refilled, n.w.now
-	for id, s := range g.holds {
+	b.inexact[k.index], b.fullAt[k.index], b.timeError[k.index] = copied.inexact, copied.fullAt, copied.timeError+off
+	b.refilled[k.index], b.copiedAt[k.index] = copied.refilled, n.w.now
+	for id, s := range copied.holds {
 		if s.retired {
 			b.holds[id] = &s
 			b.held[k.index] += s.counts
 			b.known.add(n.w.counterOf(k.index, s.Start, s.Per), s.counts)
 		}
 	}
-	n.tallies[k.index] = g.tally.clone()
+	n.tallies[k.index] = copied.tally.clone()
 	t := &n.tallies[k.index]
 	t.inexact = t.inexact || l.Per < 60*Second || off > Second // a wrong clock misjudges the downtime
 	for i := range t.events {
 		t.events[i].at = n.clock.read(f.by.clock.when(t.events[i].at))
 	}
-	if g.limit != l {
-		t.convert(n, k, g.limit, l)
+	if copied.limit != l {
+		t.convert(n, k, copied.limit, l)
 	}
 }
 

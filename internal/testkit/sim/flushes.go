@@ -25,9 +25,9 @@ func (w *World) entriesPerRecord() int {
 // recordFlushes records what the engine's last call has appended to the log.
 func (n *Node) recordFlushes() {
 	b := &n.book
-	room := n.w.entriesPerRecord()
+	capacity := n.w.entriesPerRecord()
 	for head := n.engine.Ledger().Head(); uint64(len(b.records)) < head; {
-		count := min(len(b.flushed), room)
+		count := min(len(b.flushed), capacity)
 		d := b.flushed[:count:count]
 		b.flushed = b.flushed[count:]
 		b.records = append(b.records, d)
@@ -91,7 +91,7 @@ func (n *Node) recordDisplaced(at int, events int64) {
 	s := n.w.counters[at]
 	k := n.w.keys[s.key]
 	n.recordLocal(at, -events)
-	k.window(s.start).stray += events
+	k.window(s.start).misplaced += events
 	n.w.Stats.Swallowed += max(events, 0)
 	n.w.reach(ClockJumps)
 	n.w.tracef("%v's clock jump displaces %d of %v", n, events, s)

@@ -10,22 +10,22 @@ import (
 )
 
 // Hold holds events of a key at a node until they are settled or ttl has passed.
-func (w *World) Hold(host int, a Request, ttl int64) *globalHold {
-	n, k := w.nodes[host], w.key(a.Limit, a.Key)
+func (w *World) Hold(host int, request Request, ttl int64) *globalHold {
+	n, k := w.nodes[host], w.key(request.Limit, request.Key)
 	if n.gone || n.leaving {
 		return nil
 	}
 	k.mixedOps = true
-	l, before := n.limits[a.Limit], n.peek(k)
-	req, now := n.request(op.Hold, k, a.N), n.now()
+	l, before := n.limits[request.Limit], n.peek(k)
+	req, now := n.request(op.Hold, k, request.N), n.now()
 	req.TTL = ttl
 	r := n.apply(req)
 	if r.OK && w.opts.Mutant.HoldAsDelta {
 		mark := r.Receipt.Mark
-		n.table.Charge(l, req.Hash, now, table.Row{N: -a.N, Start: mark.Start, Per: mark.Per}, 0)
-		n.table.Take(l, req.Hash, now, a.N)
+		n.table.Charge(l, req.Hash, now, table.Row{N: -request.N, Start: mark.Start, Per: mark.Per}, 0)
+		n.table.Take(l, req.Hash, now, request.N)
 	}
-	n.checkDecision(k, a.N, before, r.Result)
+	n.checkDecision(k, request.N, before, r.Result)
 	if !r.OK {
 		return nil
 	}
@@ -33,10 +33,10 @@ func (w *World) Hold(host int, a Request, ttl int64) *globalHold {
 	n.withEngine(func(int64) {
 		record, _ := n.engine.Ledger().Record(id)
 		h := w.addHold(n, k, record, n.clock.when(now+ttl))
-		n.tallies[k.index].take(n, k, a.N)
-		n.recordf(k, "holds %d of %s %s for %d ms", a.N, k.Name, k.name, ttl/Millisecond)
+		n.tallies[k.index].take(n, k, request.N)
+		n.recordf(k, "holds %d of %s %s for %d ms", request.N, k.Name, k.name, ttl/Millisecond)
 		w.Stats.Holds++
-		w.recordAllowed(n, k, a.N, h.counter)
+		w.recordAllowed(n, k, request.N, h.counter)
 	})
 	return w.holds[id]
 }
@@ -69,8 +69,8 @@ func (w *World) Settle(host int, h *globalHold, actual int64) {
 }
 
 // Ban bans a key at a node for d. A duration of zero lifts the ban.
-func (w *World) Ban(host, limit, kth int, d int64) {
-	n, k := w.nodes[host], w.key(limit, kth)
+func (w *World) Ban(host, limit, keyIndex int, d int64) {
+	n, k := w.nodes[host], w.key(limit, keyIndex)
 	if n.gone || n.leaving {
 		return
 	}

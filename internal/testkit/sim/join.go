@@ -73,13 +73,13 @@ func (n *Node) snapshotOf(from, to int) snapshot {
 }
 
 func (n *Node) copyOf(k *key) *keyCopy {
-	g := &keyCopy{origins: make(map[uint64]originUsage), tally: n.tallies[k.index].clone(), holds: make(map[gossip.RecordKey]localHold), fullAt: n.book.fullAt[k.index], limit: n.limit(k), inexact: n.book.inexact[k.index], timeError: n.book.timeError[k.index], vector: n.vector(k)}
-	g.refilled = n.book.refilled[k.index]
-	if l := g.limit; l.windows() { // windows that have ended here are not transferred
-		g.tally.exactFrom = max(g.tally.exactFrom, l.oldestWindow(n.clusterTime()))
+	copied := &keyCopy{origins: make(map[uint64]originUsage), tally: n.tallies[k.index].clone(), holds: make(map[gossip.RecordKey]localHold), fullAt: n.book.fullAt[k.index], limit: n.limit(k), inexact: n.book.inexact[k.index], timeError: n.book.timeError[k.index], vector: n.vector(k)}
+	copied.refilled = n.book.refilled[k.index]
+	if l := copied.limit; l.windows() { // windows that have ended here are not transferred
+		copied.tally.exactFrom = max(copied.tally.exactFrom, l.oldestWindow(n.clusterTime()))
 	}
 	for origin, a := range n.book.accounts {
-		g.origins[origin] = originUsage{coverage{slices.Clone(a.keys[k.index].spans)}, n.w.amountsOf(k, a.applied)}
+		copied.origins[origin] = originUsage{coverage{slices.Clone(a.keys[k.index].spans)}, n.w.amountsOf(k, a.applied)}
 	}
 	own := sums{}
 	for _, d := range n.book.records {
@@ -94,13 +94,13 @@ func (n *Node) copyOf(k *key) *keyCopy {
 			own.add(x.counter, x.n)
 		}
 	}
-	g.origins[n.id] = originUsage{coverage{[]seqRange{{0, uint64(head)}}}, n.w.amountsOf(k, own)}
+	copied.origins[n.id] = originUsage{coverage{[]seqRange{{0, uint64(head)}}}, n.w.amountsOf(k, own)}
 	for id, s := range n.book.holds {
 		if n.w.holds[id].key == k {
-			g.holds[id] = localHold{Record: s.Record, counts: s.counts, retired: n.retired(id)}
+			copied.holds[id] = localHold{Record: s.Record, counts: s.counts, retired: n.retired(id)}
 		}
 	}
-	return g
+	return copied
 }
 
 func (w *World) amountsOf(k *key, all sums) map[int]int64 {
@@ -121,16 +121,16 @@ func (t *tally) clone() tally {
 
 // inheritHolds adopts the donor's counts of the holds that the node does not know. If the donor's
 // row replaces the node's, it also adopts those for which countsLikeDonor is true.
-func (n *Node) inheritHolds(k *key, g *keyCopy, how mergeMode) {
+func (n *Node) inheritHolds(k *key, copied *keyCopy, how mergeMode) {
 	b := &n.book
 	for id, own := range b.holds {
-		if _, ok := g.holds[id]; !ok && (own.retired || n.retired(id)) && how == byReplacement && n.w.holds[id].key == k {
+		if _, ok := copied.holds[id]; !ok && (own.retired || n.retired(id)) && how == byReplacement && n.w.holds[id].key == k {
 			b.held[k.index] -= own.counts // it was only in the row that is being replaced
 			b.known.add(n.w.counterOf(k.index, own.Start, own.Per), -own.counts)
 			delete(b.holds, id)
 		}
 	}
-	for id, s := range g.holds {
+	for id, s := range copied.holds {
 		own := b.holds[id]
 		if own == nil {
 			own = &localHold{} // auditRecords fills it in

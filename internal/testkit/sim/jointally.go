@@ -9,12 +9,12 @@ import (
 
 // inheritTally sets a key's tally to the donor's plus rest, the node's own usage. newest is the
 // newest window of the donor's row.
-func (n *Node) inheritTally(k *key, g *keyCopy, rest map[int]int64, donor *Node, newest int64) {
+func (n *Node) inheritTally(k *key, copied *keyCopy, rest map[int]int64, donor *Node, newest int64) {
 	t, was, l := &n.tallies[k.index], n.tallies[k.index], n.limit(k)
-	*t = g.tally.clone()
+	*t = copied.tally.clone()
 	t.exactFrom = max(t.exactFrom, was.exactFrom)
 	t.inexact, t.earlyRefund = t.inexact || was.inexact, t.earlyRefund || was.earlyRefund
-	if g.limit != l || l.Opaque || l.Without > 0 || n.book.inexact[k.index] {
+	if copied.limit != l || l.Opaque || l.Without > 0 || n.book.inexact[k.index] {
 		t.inexact = true
 		if l.windows() { // the current and next windows may differ, but no later ones
 			t.exactFrom = max(t.exactFrom, l.windowStart(n.clusterTime())+2*l.Per)
@@ -23,9 +23,9 @@ func (n *Node) inheritTally(k *key, g *keyCopy, rest map[int]int64, donor *Node,
 	switch {
 	case l.windows():
 		n.dropFutureWindows(k, t, newest)
-		n.addOwnToWindows(k, t, rest, g)
+		n.addOwnToWindows(k, t, rest, copied)
 	case l.log():
-		n.addOwnToLog(k, t, rest, g, donor)
+		n.addOwnToLog(k, t, rest, copied, donor)
 	}
 }
 
@@ -50,7 +50,7 @@ func (n *Node) dropFutureWindows(k *key, t *tally, newest int64) {
 	}
 }
 
-func (n *Node) addOwnToWindows(k *key, t *tally, rest map[int]int64, g *keyCopy) {
+func (n *Node) addOwnToWindows(k *key, t *tally, rest map[int]int64, copied *keyCopy) {
 	l, w := n.limit(k), n.w
 	for _, i := range slices.Sorted(maps.Keys(rest)) {
 		if s := w.counters[i]; rest[i] != 0 {
@@ -62,7 +62,7 @@ func (n *Node) addOwnToWindows(k *key, t *tally, rest map[int]int64, g *keyCopy)
 	}
 	for _, h := range w.holdList { // holds that the node counts differently from the donor
 		if s := n.book.holds[h.Key()]; h.key == k && s != nil {
-			if d := s.counts - g.holds[h.Key()].counts; d != 0 {
+			if d := s.counts - copied.holds[h.Key()].counts; d != 0 {
 				if start, ok := n.targetWindow(l, table.Row{N: d, Start: s.Start, Per: s.Per}); ok {
 					t.add(start, d)
 				}
@@ -73,8 +73,8 @@ func (n *Node) addOwnToWindows(k *key, t *tally, rest map[int]int64, g *keyCopy)
 
 // addOwnToLog converts the donor's log to the node's clock and adds the node's own usage. Logs whose
 // events may expire in transit are not compared.
-func (n *Node) addOwnToLog(k *key, t *tally, rest map[int]int64, g *keyCopy, donor *Node) {
-	t.inexact = t.inexact || g.limit.Per < 60*Second
+func (n *Node) addOwnToLog(k *key, t *tally, rest map[int]int64, copied *keyCopy, donor *Node) {
+	t.inexact = t.inexact || copied.limit.Per < 60*Second
 	for i := range t.events {
 		t.events[i].at = n.clock.read(donor.clock.when(t.events[i].at))
 	}
@@ -87,7 +87,7 @@ func (n *Node) addOwnToLog(k *key, t *tally, rest map[int]int64, g *keyCopy, don
 	less := int64(0) // for holds that count less than at the donor; subtracted last
 	for _, h := range n.w.holdList {
 		if s := n.book.holds[h.Key()]; s != nil && h.key == k {
-			more := s.counts - g.holds[h.Key()].counts
+			more := s.counts - copied.holds[h.Key()].counts
 			t.events.count(n.now(), max(more, 0))
 			less += min(more, 0)
 		}

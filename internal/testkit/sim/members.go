@@ -61,7 +61,7 @@ func (w *World) crash(host int) {
 	}
 	w.tracef("%v crashes", n)
 	n.gone = true
-	w.observeEnd(n)
+	w.observeStop(n)
 	w.dead = append(w.dead, n)
 	for _, m := range w.nodes {
 		if m == n || m.gone {
@@ -74,22 +74,22 @@ func (w *World) crash(host int) {
 	}
 }
 
-// leave stops a node gracefully, like Close in package stint. For up to half of patience, it keeps
+// leave stops a node gracefully, like Close in package stint. For up to half of timeout, it keeps
 // deciding while its peers copy what only it has. Then it flushes and waits for acknowledgements.
-func (w *World) leave(host int, patience int64) {
+func (w *World) leave(host int, timeout int64) {
 	n := w.nodes[host]
 	if n.gone || n.closing {
 		return
 	}
 	w.tracef("%v hands over", n)
 	n.closing = true
-	deadline := w.now + patience
-	var look func()
-	look = func() {
+	deadline := w.now + timeout
+	var poll func()
+	poll = func() {
 		if !n.gone && !n.leaving {
 			var done bool
 			n.withEngine(func(now int64) { done = n.engine.HandOver(now) })
-			if done || w.now >= deadline-patience/2 {
+			if done || w.now >= deadline-timeout/2 {
 				n.retire()
 			}
 		}
@@ -101,19 +101,20 @@ func (w *World) leave(host int, patience int64) {
 		case w.now >= deadline:
 			n.depart()
 		default:
-			w.After(10*Millisecond, look)
+			w.After(10*Millisecond, poll)
 		}
 	}
-	w.After(0, look)
+	w.After(0, poll)
 }
 
-// retire flushes the node's last deltas.
+// retire hands the node's keys to its peers and flushes its last deltas.
 func (n *Node) retire() {
 	n.w.tracef("%v leaves", n)
 	n.withEngine(func(now int64) { n.engine.Retire(now) })
 	n.leaving = true
 }
 
+// depart completes a graceful leave: the node notifies its peers and stops.
 func (n *Node) depart() {
 	if !n.leaving {
 		n.retire()
@@ -125,7 +126,7 @@ func (n *Node) depart() {
 		n.saveAtOnce()
 	}
 	n.gone = true
-	n.w.observeEnd(n)
+	n.w.observeStop(n)
 	n.w.dead = append(n.w.dead, n)
 	for _, m := range n.w.nodes {
 		if m != n {
@@ -141,7 +142,7 @@ func (w *World) restart(host int) {
 		return
 	}
 	w.reach(Restarts)
-	n := w.startNode(host, w.between(0, Second)-w.now, w.readable(host))
+	n := w.startNode(host, w.between(0, Second)-w.now, w.usableFile(host))
 	w.nodes[host] = n
 	for _, m := range w.nodes {
 		if m != n {
@@ -186,6 +187,7 @@ func (w *World) heal() {
 // replicated reports whether all updates have been replicated among the live nodes.
 func (w *World) replicated() bool { return w.pendingWork() == "" }
 
+// pendingWork describes why the cluster is not idle yet, or returns "".
 func (w *World) pendingWork() string {
 	for _, n := range w.nodes {
 		switch {
@@ -199,7 +201,7 @@ func (w *World) pendingWork() string {
 			return n.name + " has updates in transit"
 		}
 	}
-	if w.ending() {
+	if w.nearExpiry() {
 		return "a hold or a ban ends"
 	}
 	return ""

@@ -9,10 +9,10 @@ type link struct {
 	last  int64 // when the last frame in order arrives
 }
 
-// partition blocks one direction between two hosts. Frames are either lost or held until it heals.
+// partition blocks one direction between two hosts. Frames are either lost or queued until it heals.
 type partition struct {
-	hold bool
-	held []func()
+	queueFrames bool
+	queued      []func()
 }
 
 // send is the engine's Send callback. It accepts a frame if the stream is open, and does not
@@ -26,13 +26,13 @@ func (n *Node) send(to uint64, data []byte) {
 	if w.opts.Mutant.Send != nil {
 		w.opts.Mutant.Send(w, n, l.peer, data)
 	}
-	w.carry(n, l, data)
+	w.transmit(n, l, data)
 	if !w.faultsEnded && w.chance(w.opts.Net.Double) {
-		w.carry(n, l, data)
+		w.transmit(n, l, data)
 	}
 }
 
-func (w *World) carry(n *Node, l *link, data []byte) {
+func (w *World) transmit(n *Node, l *link, data []byte) {
 	if !w.faultsEnded && w.chance(w.opts.Net.Loss) {
 		w.tracef("%v→%v lost: %v", n, l.peer, lazyFrame(data))
 		return
@@ -54,8 +54,8 @@ func (w *World) carry(n *Node, l *link, data []byte) {
 		w.deliver(n, peer, data)
 	}
 	if c := w.partitions[[2]int{n.host, peer.host}]; c != nil {
-		if c.hold {
-			c.held = append(c.held, arrive)
+		if c.queueFrames {
+			c.queued = append(c.queued, arrive)
 		}
 		return
 	}
@@ -118,10 +118,10 @@ func (n *Node) redial(to uint64) {
 }
 
 // partition blocks the frames from one host to another.
-func (w *World) partition(from, to int, hold bool) {
+func (w *World) partition(from, to int, queueFrames bool) {
 	if w.partitions[[2]int{from, to}] == nil {
 		w.tracef("n%d→n%d cut", from, to)
-		w.partitions[[2]int{from, to}] = &partition{hold: hold}
+		w.partitions[[2]int{from, to}] = &partition{queueFrames: queueFrames}
 	}
 }
 
@@ -130,10 +130,10 @@ func (w *World) healPartition(from, to int) {
 	if c == nil {
 		return
 	}
-	w.tracef("n%d→n%d healed, %d frames held", from, to, len(c.held))
+	w.tracef("n%d→n%d healed, %d frames held", from, to, len(c.queued))
 	delete(w.partitions, [2]int{from, to})
 	w.healed[[2]int{from, to}] = true
-	for _, arrive := range c.held {
+	for _, arrive := range c.queued {
 		w.After(w.opts.Net.Delay, arrive)
 	}
 }

@@ -12,30 +12,30 @@ import (
 // Node is one incarnation of a node: a real engine and table, wired as in package stint. The world
 // provides its clock and network.
 type Node struct {
-	w       *World
-	host    int
-	name    string
-	id      uint64 // incarnation
-	clock   clock
-	table   *table.Table
-	engine  *replica.Engine
-	limits  []*table.Limit
-	defs    []Limit          // the node's current definitions
-	own     map[int]ownLimit // overrides, by key
-	tallies []tally          // by key
+	w         *World
+	host      int
+	name      string
+	id        uint64 // incarnation
+	clock     clock
+	table     *table.Table
+	engine    *replica.Engine
+	limits    []*table.Limit
+	defs      []Limit               // the node's current definitions
+	overrides map[int]localOverride // by key
+	tallies   []tally               // by key
 
 	offset, offsetAt int64 // the offset of cluster time, and when it was set
 	furthest         int64 // the highest cluster time so far
 
-	fromFile bool // it began with a state file
-	keptFile bool // it preferred that to a donor's copy
-	saving   bool // it is writing a state file
-	gone     bool
+	fromFile bool  // it began with a state file
+	keptFile bool  // it preferred that to a donor's copy
+	saving   bool  // it is writing a state file
+	gone     bool  // it has crashed or left
 	closing  bool  // it has begun a graceful leave
 	leaving  bool  // it has stopped deciding and is flushing
 	stepping bool  // deltas applied now do not come from a frame
 	stalled  int64 // virtual; until then it decides, but neither sends nor receives
-	wakeAt   int64 // virtual; of the step that is due next
+	wakeAt   int64 // the virtual time of its next scheduled step
 	knows    map[uint64]bool
 	links    map[uint64]*link // outgoing
 
@@ -56,7 +56,7 @@ func (w *World) startNode(host int, offset int64, f *file) *Node {
 		w: w, host: host, name: fmt.Sprintf("n%d", host), id: w.rand.Uint64() | 1, wakeAt: never,
 		knows: make(map[uint64]bool), links: make(map[uint64]*link), book: newBook(len(w.keys)),
 	}
-	n.own = make(map[int]ownLimit)
+	n.overrides = make(map[int]localOverride)
 	n.tallies = make([]tally, len(w.keys))
 	n.clock.offset = offset + Second
 	if w.opts.DriftPPM > 0 {
@@ -90,8 +90,8 @@ func (w *World) engineConfig(n *Node) replica.Config {
 	cfg.Ledger.Incarnation, cfg.Ledger.Seed, cfg.Ledger.Rand = n.id, 1, w.rand.Uint64
 	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.FirstNodeReady && len(w.byID) == 0
 	cfg.Ledger.Compose = w.opts.Mutant.Compose
-	cfg.SkipRules, cfg.NeverOwns = w.opts.Mutant.Skip, n.released()
-	if !n.released() {
+	cfg.SkipRules, cfg.NeverOwns = w.opts.Mutant.Skip, n.runsOldRelease()
+	if !n.runsOldRelease() {
 		cfg.Ledger.MaxOverrides, cfg.Ledger.ParseRate = 1024, parseRate
 	}
 	cfg.Table = &audited{Table: n.table, n: n}
@@ -101,22 +101,23 @@ func (w *World) engineConfig(n *Node) replica.Config {
 	return cfg
 }
 
-func (n *Node) released() bool { return slices.Contains(n.w.opts.Released, n.host) }
+// runsOldRelease reports whether the node acts like release 0.1.0; see Options.Released.
+func (n *Node) runsOldRelease() bool { return slices.Contains(n.w.opts.Released, n.host) }
 
 // define defines a limit at the node and announces it.
 func (n *Node) define(i int) {
 	l := n.defs[i]
-	handleOf, err := n.table.Define(l.Name, l.def())
+	defined, err := n.table.Define(l.Name, l.def())
 	if err != nil {
 		panic(err)
 	}
-	n.limits[i] = handleOf
+	n.limits[i] = defined
 	for k := range l.Keys {
-		hash := handleOf.Hash(fmt.Sprintf("k%d", k))
-		n.w.hash[handle{handleOf.ID(), hash}] = n.w.first[i] + k
+		hash := defined.Hash(fmt.Sprintf("k%d", k))
+		n.w.hash[handle{defined.ID(), hash}] = n.w.first[i] + k
 		n.w.keys[n.w.first[i]+k].chunk = gossip.ChunkOf(hash)
 	}
-	n.engine.Define(n.now(), gossip.Definition{ID: handleOf.ID(), Name: l.Name, Text: l.text()})
+	n.engine.Define(n.now(), gossip.Definition{ID: defined.ID(), Name: l.Name, Text: l.text()})
 	n.recordFlushes()
 }
 
@@ -129,8 +130,8 @@ func (w *World) Define(host, limit int) {
 
 // limit returns the node's current definition of a key's limit.
 func (n *Node) limit(k *key) Limit {
-	if own, ok := n.own[k.index]; ok && own.until > n.now() {
-		return own.Limit
+	if override, ok := n.overrides[k.index]; ok && override.until > n.now() {
+		return override.Limit
 	}
 	return n.defs[k.limit]
 }
@@ -169,7 +170,7 @@ func (n *Node) step() {
 	}
 	n.stepping = false
 	if joining && !n.engine.Joining() {
-		n.w.observeFirst(n)
+		n.w.observeReadyWithoutDonor(n)
 	}
 	if after := n.engine.RepairStats(); after.Comparisons > before.Comparisons {
 		x.conflict = after.Conflicts > before.Conflicts

@@ -12,8 +12,8 @@ func (w *World) observeHeal(from, to *Node, f frame) {
 	}
 }
 
-// observeEnd marks a donor that stops partway through a transfer.
-func (w *World) observeEnd(donor *Node) {
+// observeStop marks a donor that stops partway through a transfer.
+func (w *World) observeStop(donor *Node) {
 	for _, n := range w.nodes {
 		if ledger := n.engine.Ledger(); n != donor && !n.gone && n.donor == donor && ledger.Joining() && loadedChunks(ledger) > 0 {
 			w.reach(DonorDeaths)
@@ -21,10 +21,10 @@ func (w *World) observeEnd(donor *Node) {
 	}
 }
 
-// observeFirst handles a joining node that became ready because it knew no ready member. If one
+// observeReadyWithoutDonor handles a joining node that became ready because it knew no ready member. If one
 // exists, there are now two clusters, and each will count as lost what the other's logs no longer
 // have.
-func (w *World) observeFirst(n *Node) {
+func (w *World) observeReadyWithoutDonor(n *Node) {
 	for _, m := range w.nodes {
 		if m != n && !m.gone && !m.engine.Joining() {
 			w.allowLoss()

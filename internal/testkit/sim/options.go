@@ -16,7 +16,7 @@ type Options struct {
 	Limits           []Limit
 	Net              Net
 	Sync             int64         // see replica.Config
-	Ledger           gossip.Config // times and bounds; the rest is filled in
+	Ledger           gossip.Config // the replication log's timeouts and bounds; the rest is filled in
 	DriftPPM         int64         // the largest clock drift, in parts per million
 	Epoch            int64         // true time at virtual time 0; default a day in 2023
 	Skews            []int64       // by host, how far its wall clock is ahead; default 0

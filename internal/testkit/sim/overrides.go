@@ -18,8 +18,8 @@ func (r parsedRate) Def() table.Def { return table.Def(r) }
 
 func parseRate(text string) any { return parsedRate(parse(text)) }
 
-// ownLimit is an override as a node's table has it.
-type ownLimit struct {
+// localOverride is an override as a node's table has it.
+type localOverride struct {
 	Limit
 	until int64
 }
@@ -34,7 +34,7 @@ func (l Limit) plans() (plans []Limit) {
 	return plans
 }
 
-// SetPooledOverride tells the oracle the key's rate, and checks that its usage is kept.
+// SetPooledOverride records the key's rate for the oracle, and checks that its usage is kept.
 func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled {
 	n, k := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)]
 	before, _ := t.Used(l, hash, now)
@@ -50,11 +50,11 @@ func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, now int64, d ta
 	if after, _ := t.Used(l, hash, now); after < least || after > most+1 {
 		n.w.failf("%v: an override changed the usage of key %d from %d to %d", n, k.index, before, after)
 	}
-	delete(n.own, k.index)
+	delete(n.overrides, k.index)
 	for _, p := range k.plans() {
 		// The flags of d do not matter: the table takes them from the limit.
 		if plan := p.def(); plan.Kind == d.Kind && plan.Bucket == d.Bucket && plan.Window == d.Window && plan.Log == d.Log {
-			n.own[k.index] = ownLimit{p, until}
+			n.overrides[k.index] = localOverride{p, until}
 		}
 	}
 	return pooled
@@ -110,7 +110,7 @@ func (n *Node) override(k *key) *gossip.Override {
 	return &gossip.Override{}
 }
 
-// checkOverrides checks a quiet cluster: all nodes have the same overrides, enforce them and
+// checkOverrides checks an idle cluster: all nodes have the same overrides, enforce them and
 // have kept the usage of buckets. The tallies check that of windows and logs.
 func (w *World) checkOverrides() error {
 	for _, k := range w.keys {

@@ -91,7 +91,7 @@ func (w *ownerWorld) run() error {
 	for range w.between(2, 5) {
 		at := w.between(0, length-100*Millisecond)
 		for range w.between(1, 3) { // changes that overlap are the difficult ones
-			w.At(at+w.between(0, 100*Millisecond), w.disturb)
+			w.At(at+w.between(0, 100*Millisecond), w.injectRandomChange)
 		}
 	}
 	w.Run(length)
@@ -119,7 +119,7 @@ func (w *ownerWorld) pick() *Node {
 	return live[w.rand.IntN(len(live))]
 }
 
-// join starts a node, if a place is free. As with memberlist, it normally learns its contact's
+// join starts a node, if a host is free. As with memberlist, it normally learns its contact's
 // members at once, and everything else spreads with a delay.
 func (w *ownerWorld) join(contact *Node) {
 	host := slices.IndexFunc(w.nodes, func(n *Node) bool { return n.gone })
@@ -129,7 +129,7 @@ func (w *ownerWorld) join(contact *Node) {
 	n := w.startNode(host, w.between(0, Second)-w.now, nil)
 	w.nodes[host], w.origins = n, append(w.origins, n)
 	contact.discover(n)
-	contactOnly := w.slowMembership && w.faults == graceful && !contact.engine.Joining() && !contact.released()
+	contactOnly := w.slowMembership && w.faults == graceful && !contact.engine.Joining() && !contact.runsOldRelease()
 	var soonest int64
 	if contactOnly {
 		soonest = 300 * Millisecond
@@ -153,15 +153,15 @@ func (w *ownerWorld) join(contact *Node) {
 	}
 }
 
-// disturb injects one change or fault. A fault ends by itself within a second.
-func (w *ownerWorld) disturb() {
-	n, m, lasts := w.pick(), w.pick(), w.between(10*Millisecond, Second)
-	spare := m != n && !m.engine.Joining() && !m.released() // the keys survive without n
+// injectRandomChange injects one change or fault. A fault ends by itself within a second.
+func (w *ownerWorld) injectRandomChange() {
+	n, m, faultDuration := w.pick(), w.pick(), w.between(10*Millisecond, Second)
+	canStop := m != n && !m.engine.Joining() && !m.runsOldRelease() // the keys survive without n
 	switch kind := w.rand.IntN([...]int{graceful: 8, crashes: 11, partitions: 16, overflows: 16}[w.faults]); {
 	case kind < 3 || m == n:
 		w.join(n)
 	case kind < 6:
-		if spare {
+		if canStop {
 			if kind == 5 && !n.engine.Joining() { // its replacement joins through it
 				w.join(n)
 			}
@@ -169,24 +169,24 @@ func (w *ownerWorld) disturb() {
 		}
 	case kind < 7:
 		if l := n.links[m.id]; l != nil {
-			n.breakLink(l, lasts/2)
+			n.breakLink(l, faultDuration/2)
 		}
 	case kind < 8:
-		n.stall(lasts / 4)
+		n.stall(faultDuration / 4)
 	case kind < 11:
-		if spare {
+		if canStop {
 			w.crashed = append(w.crashed, n)
 			w.crash(n.host)
 		}
 	case kind < 13:
 		n.down(m)
-		w.endFault(lasts, func() { n.discover(m) })
+		w.endFault(faultDuration, func() { n.discover(m) })
 	case kind < 14:
 		w.partition(n.host, m.host, w.chance(0.5))
-		w.endFault(lasts, func() { w.healPartition(n.host, m.host) })
+		w.endFault(faultDuration, func() { w.healPartition(n.host, m.host) })
 	default:
 		w.splitAt(max(n.host, m.host))
-		w.endFault(max(lasts, 301*Millisecond), w.reconnect) // after the last failure report
+		w.endFault(max(faultDuration, 301*Millisecond), w.reconnect) // after the last failure report
 	}
 }
 

@@ -45,12 +45,19 @@ func TestOwnerSeeds(t *testing.T) {
 
 // Every handover rule is needed. Without it, joins and leaves alone give a key two owners or a wrong count,
 // in a seed that otherwise passes.
+//
+// In a handover, a node cedes keys: it stops deciding those that now belong to a peer, and notifies that peer.
+// A leaving node retires: it gives up all its keys in the same way.
 func TestOwnerMutants(t *testing.T) {
 	testkit.Sweep(t)
 	for name, rule := range map[string]ownership.Rule{
-		"CedeAfterFlush":     ownership.CedeAfterFlush,
-		"AwaitCedes":         ownership.AwaitCedes,
-		"CedeListsMembers":   ownership.CedeListsMembers,
+		// Without it, the new owner may decide before it has the previous owner's last usage.
+		"CedeAfterFlush": ownership.CedeAfterFlush,
+		// Without it, the new owner may decide while the previous owner still does.
+		"AwaitCedes": ownership.AwaitCedes,
+		// Without it, the new owner does not wait for a previous owner that it has not discovered yet.
+		"CedeListsMembers": ownership.CedeListsMembers,
+		// Like CedeAfterFlush and CedeListsMembers, for the notice of a leaving node.
 		"RetireAfterFlush":   ownership.RetireAfterFlush,
 		"RetireListsMembers": ownership.RetireListsMembers,
 	} {

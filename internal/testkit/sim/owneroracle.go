@@ -25,11 +25,13 @@ func (w *ownerWorld) route(n *Node, k *key) *Node {
 }
 
 func (w *ownerWorld) decides(n *Node, k *key) bool {
-	return !n.gone && !n.released() && w.route(n, k) == n
+	return !n.gone && !n.runsOldRelease() && w.route(n, k) == n
 }
 
 // eligible returns the nodes that can own keys.
-func eligible(nodes []*Node) []*Node { return slices.DeleteFunc(slices.Clone(nodes), (*Node).released) }
+func eligible(nodes []*Node) []*Node {
+	return slices.DeleteFunc(slices.Clone(nodes), (*Node).runsOldRelease)
+}
 
 // used returns the usage of k in n's table, up to the limit.
 func (n *Node) used(k *key) int64 { return k.capacity() - n.peekUnchecked(k).Remaining }

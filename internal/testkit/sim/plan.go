@@ -1,50 +1,50 @@
 package sim
 
-// RunWithFaults runs the world for the duration last, with random traffic and faults of every kind.
+// RunWithFaults runs the world for the given duration, with random traffic and faults of every kind.
 // Crashed nodes restart.
-func (w *World) RunWithFaults(last int64) error {
+func (w *World) RunWithFaults(duration int64) error {
 	w.DiscoverAll(100 * Millisecond)
 	l := w.randomLoad()
 	if w.opts.Ledger.PartitionMemory > 0 {
 		l.NonTakeShare = 0 // holds and bans must be remembered for longer than a frame can be delayed or duplicated
 	}
-	w.Drive(l, last)
+	w.Drive(l, duration)
 	if w.chance(0.3) {
-		w.After(w.between(0, last), func() { w.Burst(1, 0, 100) })
+		w.After(w.between(0, duration), func() { w.Burst(1, 0, 100) })
 	}
 	for range w.opts.Overrides {
-		w.After(w.between(0, last), w.randomOverride)
+		w.After(w.between(0, duration), w.randomOverride)
 	}
 	if w.opts.Overrides == 0 && w.chance(0.4) {
 		limit := w.rand.IntN(len(w.opts.Limits))
 		for tries := 0; tries < 3 && !w.opts.Limits[limit].windows(); tries++ {
 			limit = w.rand.IntN(len(w.opts.Limits))
 		}
-		w.rollOut(limit, last)
+		w.rollOut(limit, duration)
 	}
 	faults := 3 + w.rand.IntN(12)
 	if w.opts.Lossy {
 		faults *= 3
 	}
 	for range faults {
-		w.randomFault(w.between(0, last))
+		w.randomFault(w.between(0, duration))
 	}
 	if w.opts.Files {
-		w.savePeriodically(last)
+		w.savePeriodically(duration)
 	}
 	if w.opts.SnapshotStepKeys > 0 {
-		w.donorDies(w.rand.IntN(len(w.nodes)), w.between(0, last))
+		w.donorDies(w.rand.IntN(len(w.nodes)), w.between(0, duration))
 	}
 	if w.opts.LongPartition {
-		w.At(last, func() { w.splitAt(2); w.Drive(l, 2*last) })
-		last *= 3
+		w.At(duration, func() { w.splitAt(2); w.Drive(l, 2*duration) })
+		duration *= 3
 	}
-	return w.Run(last)
+	return w.Run(duration)
 }
 
-// savePeriodically makes all nodes write state files at random intervals for the duration last.
-func (w *World) savePeriodically(last int64) {
-	end := w.now + last
+// savePeriodically makes all nodes write state files at random intervals for the given duration.
+func (w *World) savePeriodically(duration int64) {
+	end := w.now + duration
 	for host := range w.nodes {
 		var next func()
 		next = func() {
@@ -57,8 +57,8 @@ func (w *World) savePeriodically(last int64) {
 	}
 }
 
-// readable returns a host's state file, or nil if its clock would misjudge the file's age by too much.
-func (w *World) readable(host int) *file {
+// usableFile returns a host's state file, or nil if its clock would misjudge the file's age by too much.
+func (w *World) usableFile(host int) *file {
 	f := w.files[host]
 	if f == nil {
 		return nil
@@ -95,7 +95,7 @@ func (w *World) randomHarmlessFault(at int64) { w.fault(at, w.rand.IntN(10)) }
 func (w *World) fault(at int64, kind int) {
 	a := w.rand.IntN(len(w.nodes))
 	b := (a + 1 + w.rand.IntN(len(w.nodes)-1)) % len(w.nodes)
-	lasts, hold := w.between(10*Millisecond, Second), w.chance(0.5)
+	faultDuration, queueFrames := w.between(10*Millisecond, Second), w.chance(0.5)
 	w.At(at, func() {
 		if w.faultsEnded {
 			return
@@ -104,59 +104,59 @@ func (w *World) fault(at int64, kind int) {
 		switch kind {
 		case 0, 1, 2:
 			if l := n.links[m.id]; l != nil {
-				n.breakLink(l, lasts/4)
+				n.breakLink(l, faultDuration/4)
 			}
 		case 3, 4:
-			w.partition(a, b, hold)
-			w.After(lasts, func() { w.healPartition(a, b) })
+			w.partition(a, b, queueFrames)
+			w.After(faultDuration, func() { w.healPartition(a, b) })
 		case 5:
-			w.partition(a, b, hold)
-			w.partition(b, a, hold)
-			w.After(lasts, func() { w.healPartition(a, b); w.healPartition(b, a) })
+			w.partition(a, b, queueFrames)
+			w.partition(b, a, queueFrames)
+			w.After(faultDuration, func() { w.healPartition(a, b); w.healPartition(b, a) })
 		case 6, 7, 8:
 			n.down(m)
-			w.After(lasts, func() { n.discover(m) })
+			w.After(faultDuration, func() { n.discover(m) })
 		case 9:
-			n.stall(lasts / 4)
+			n.stall(faultDuration / 4)
 		case 10:
 			if w.crash(a); w.chance(0.2) {
 				w.files[a] = nil
 			}
-			w.After(lasts, func() { w.restart(a) })
+			w.After(faultDuration, func() { w.restart(a) })
 		case 11:
 			w.leave(a, 500*Millisecond)
-			w.After(600*Millisecond+lasts, func() { w.restart(a) })
+			w.After(600*Millisecond+faultDuration, func() { w.restart(a) })
 		case 12:
-			w.SetWall(a, []int64{11 * Second, -8 * 3600 * Second}[lasts%2])
+			w.SetWall(a, []int64{11 * Second, -8 * 3600 * Second}[faultDuration%2])
 		}
 	})
 }
 
 // donorDies restarts a node, and crashes its donor partway through the state transfer.
 func (w *World) donorDies(host int, at int64) {
-	away := w.between(10*Millisecond, Second)
+	downtime := w.between(10*Millisecond, Second)
 	w.At(at, func() {
 		if w.faultsEnded {
 			return
 		}
 		w.crash(host)
-		w.After(away, func() { w.restart(host) })
+		w.After(downtime, func() { w.restart(host) })
 		w.duringTransfer(host, func(n *Node) {
 			donor := n.donor.host
 			w.crash(donor)
-			w.After(away, func() { w.restart(donor) })
+			w.After(downtime, func() { w.restart(donor) })
 		})
 	})
 }
 
-// duringTransfer calls happen once the next node to join on a host has some of its chunks.
-func (w *World) duringTransfer(host int, happen func(*Node)) {
+// duringTransfer calls action once the next node to join on a host has some of its chunks.
+func (w *World) duringTransfer(host int, action func(*Node)) {
 	n := w.nodes[host]
 	switch ledger := n.engine.Ledger(); {
 	case n.gone || ledger.Joining() && loadedChunks(ledger) == 0:
-		w.After(Millisecond, func() { w.duringTransfer(host, happen) })
+		w.After(Millisecond, func() { w.duringTransfer(host, action) })
 	case ledger.Joining():
-		happen(n)
+		action(n)
 	}
 }
 

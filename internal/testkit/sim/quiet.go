@@ -90,8 +90,8 @@ func (w *World) checkUsage(n *Node, k *key) {
 	}
 }
 
-// checkQuiet checks the invariants of a cluster in which everything has been replicated.
-func (w *World) checkQuiet() error {
+// checkIdle checks the invariants of a cluster in which everything has been replicated.
+func (w *World) checkIdle() error {
 	for _, n := range w.nodes {
 		for _, origin := range w.nodes {
 			if origin != n {

@@ -10,8 +10,8 @@ import (
 // frame that a partition holds.
 const expirySkew = 1200 * Millisecond
 
-// ending reports whether a hold or a ban is so near its end that nodes may disagree about it.
-func (w *World) ending() bool {
+// nearExpiry reports whether a hold or a ban is so near its end that nodes may disagree about it.
+func (w *World) nearExpiry() bool {
 	soon := func(at int64) bool { return at > w.now-expirySkew && at < w.now+expirySkew }
 	for _, h := range w.holdList {
 		missedSettle := func(n *Node) bool { s := n.book.holds[h.Key()]; return s != nil && s.Open }

@@ -97,34 +97,34 @@ func (n *Node) recordRepair(x *exchange) {
 		s.retired = s.retired || s.Open && n.retired(id)
 	}
 	for i, k := range n.w.keys {
-		g, v := x.snapshot[i], x.verdicts[i]
-		if g == nil {
+		copied, v := x.snapshot[i], x.verdicts[i]
+		if copied == nil {
 			if k.chunk >= x.from && k.chunk < x.to {
-				n.followNumbers(k, nil)
+				n.followAppliedNumbers(k, nil)
 			}
 			continue
 		}
 		k.conflicted = k.conflicted || x.conflict && v != nil && (v.Lower || v.Higher)
 		switch {
 		case v != nil && v.merged:
-			n.adoptCopy(x, k, g, v)
-		case v != nil && (v.Lower || v.Higher), !n.skippedAhead(k, g): // the local copy stays
+			n.adoptCopy(x, k, copied, v)
+		case v != nil && (v.Lower || v.Higher), !n.skippedAhead(k, copied): // the local copy stays
 		default: // the copies are equal, so the local one now stands for the donor's log records
-			n.adoptCopy(x, k, g, nil)
+			n.adoptCopy(x, k, copied, nil)
 			if v != nil && !k.windows() {
 				n.book.timeError[i] += v.tolerance
 			}
 		}
-		n.followNumbers(k, g.origins)
+		n.followAppliedNumbers(k, copied.origins)
 		if n.peek(k); k.bucket() && v != nil && n.limits[k.limit] != nil {
 			n.w.checkBalance(n, k)
 		}
 	}
 }
 
-// skippedAhead reports whether the node has taken over one of the donor's applied numbers.
-func (n *Node) skippedAhead(k *key, g *keyCopy) bool {
-	for origin := range g.origins {
+// skippedAhead reports whether the node has adopted one of the donor's applied numbers.
+func (n *Node) skippedAhead(k *key, copied *keyCopy) bool {
+	for origin := range copied.origins {
 		if at, _ := n.engine.Ledger().NumberOf(origin, k.chunk); origin != n.id && at > n.account(origin).keys[k.index].end() {
 			return true
 		}
@@ -134,28 +134,28 @@ func (n *Node) skippedAhead(k *key, g *keyCopy) bool {
 
 // adoptCopy makes the node's books of a key those of the donor, plus the updates that the node has
 // made or applied since it requested the snapshot. v is nil if the table has not changed.
-func (n *Node) adoptCopy(x *exchange, k *key, g *keyCopy, v *verdict) {
+func (n *Node) adoptCopy(x *exchange, k *key, copied *keyCopy, v *verdict) {
 	w, b := n.w, &n.book
 	included := b.applied[k.index]
-	rest, lostOwn := n.ownSince(x, k, g.origins[n.id].coverage)
-	for origin := range g.origins {
+	rest, lostOwn := n.ownSince(x, k, copied.origins[n.id].coverage)
+	for origin := range copied.origins {
 		if origin != n.id {
 			n.account(origin)
 		}
 	}
 	for _, origin := range slices.Sorted(maps.Keys(b.accounts)) {
-		n.replaceAccount(k, origin, x.replay(origin, k, g.origins[origin], rest), byMaximum)
+		n.replaceAccount(k, origin, x.replay(origin, k, copied.origins[origin], rest), byMaximum)
 	}
 	// Only takes are exact, and only while nodes remember whose log records they have. Two merges by
 	// maximum can lose different events, and still have the same coverage.
-	exact := !k.mixedOps && !k.changed && !k.conflicted && !g.inexact && w.opts.Ledger.MaxMemory == 0
+	exact := !k.mixedOps && !k.changed && !k.conflicted && !copied.inexact && w.opts.Ledger.MaxMemory == 0
 	if lost := included - b.applied[k.index] + lostOwn; exact && lost > 0 && v != nil && v.exact && v.Lower {
 		w.failf("%v lowers key %d to the copy of %v, which lacks %d of its events", n, k.index, x.donor, lost)
 	}
-	n.inheritHolds(k, g, byReplacement)
-	b.inexact[k.index] = g.inexact
-	b.refilled[k.index] = max(b.refilled[k.index], g.refilled) + float64(lostOwn)
-	b.timeError[k.index], b.fullAt[k.index] = max(b.timeError[k.index], g.timeError), max(b.fullAt[k.index], g.fullAt)
+	n.inheritHolds(k, copied, byReplacement)
+	b.inexact[k.index] = copied.inexact
+	b.refilled[k.index] = max(b.refilled[k.index], copied.refilled) + float64(lostOwn)
+	b.timeError[k.index], b.fullAt[k.index] = max(b.timeError[k.index], copied.timeError), max(b.fullAt[k.index], copied.fullAt)
 	if v == nil {
 		return
 	}
@@ -168,14 +168,14 @@ func (n *Node) adoptCopy(x *exchange, k *key, g *keyCopy, v *verdict) {
 	}
 	b.copiedAt[k.index], b.repaired = w.now, true
 	k.merged = k.merged || !v.exact
-	n.adoptTally(x, k, g, v, rest)
+	n.adoptTally(x, k, copied, v, rest)
 }
 
 // adoptTally sets the tally of a key to what the winning copy must count. Where that has a margin,
 // it checks that the table is within it, and continues from the table's count.
-func (n *Node) adoptTally(x *exchange, k *key, g *keyCopy, v *verdict, rest map[int]int64) {
+func (n *Node) adoptTally(x *exchange, k *key, copied *keyCopy, v *verdict, rest map[int]int64) {
 	t, was, l := &n.tallies[k.index], n.tallies[k.index], n.limit(k)
-	n.inheritTally(k, g, rest, x.donor, v.newest)
+	n.inheritTally(k, copied, rest, x.donor, v.newest)
 	saved := n.saved()[k.index]
 	switch {
 	case l.windows():
@@ -193,9 +193,9 @@ func (n *Node) adoptTally(x *exchange, k *key, g *keyCopy, v *verdict, rest map[
 			}
 			t.add(start, got-t.counts[start])
 		}
-	case l.log() && !g.tally.inexact && (v.exact || !was.inexact) && !g.inexact && !k.changed && l.Without == 0:
+	case l.log() && !copied.tally.inexact && (v.exact || !was.inexact) && !copied.inexact && !k.changed && l.Without == 0:
 		// Events near the end of the period may have expired in transit, and a refund may find none.
-		least := g.tally.events.since(x.donor.now()-l.Per+v.tolerance) - k.refunded
+		least := copied.tally.events.since(x.donor.now()-l.Per+v.tolerance) - k.refunded
 		most := t.events.sum()
 		if !v.exact {
 			most = max(most, was.events.sum())
@@ -250,10 +250,10 @@ func (n *Node) ownSince(x *exchange, k *key, donor coverage) (rest map[int]int64
 	return rest, lost
 }
 
-// followNumbers moves the node's accounts of a key to its applied numbers, given what the donor had.
+// followAppliedNumbers moves the node's accounts of a key to its applied numbers, given what the donor had.
 // An origin resumes at its number, so the table may have none of its later usage. The number may
 // pass usage that the table lacks only if the donor had reached it.
-func (n *Node) followNumbers(k *key, donor map[uint64]originUsage) {
+func (n *Node) followAppliedNumbers(k *key, donor map[uint64]originUsage) {
 	numbers := make(map[uint64]uint64)
 	for _, v := range n.vector(k) {
 		numbers[v.Origin] = v.Number

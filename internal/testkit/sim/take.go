@@ -15,48 +15,48 @@ func (w *World) key(limit, k int) *key { return w.keys[w.first[limit]+k] }
 
 // Take requests events at a node, checks the decision and reports whether it allows them. A node
 // that has stopped or is leaving denies.
-func (w *World) Take(host int, a Request) bool {
-	n, k := w.nodes[host], w.key(a.Limit, a.Key)
+func (w *World) Take(host int, request Request) bool {
+	n, k := w.nodes[host], w.key(request.Limit, request.Key)
 	if n.gone || n.leaving {
 		return false
 	}
-	if k.bucket() && k.reference.take(w.now, a.N, k.Limit) {
-		k.centralAllowed += a.N
+	if k.bucket() && k.reference.take(w.now, request.N, k.Limit) {
+		k.centralAllowed += request.N
 	}
 	before := n.peek(k)
 	n.recordIfFull(k.index, before)
-	r := n.apply(n.request(op.Take, k, a.N))
-	n.checkDecision(k, a.N, before, r.Result)
+	r := n.apply(n.request(op.Take, k, request.N))
+	n.checkDecision(k, request.N, before, r.Result)
 	if r.OK {
-		w.recordTake(n, k, a.N, r.Receipt.Mark)
-		w.grants = append(w.grants, grant{n, k, a.N, r.Receipt})
-	} else if before.OK && a.N <= before.Remaining {
-		w.failf("%v denies %d of key %d and has %d left", n, a.N, k.index, before.Remaining)
+		w.recordTake(n, k, request.N, r.Receipt.Mark)
+		w.grants = append(w.grants, grant{n, k, request.N, r.Receipt})
+	} else if before.OK && request.N <= before.Remaining {
+		w.failf("%v denies %d of key %d and has %d left", n, request.N, k.index, before.Remaining)
 	}
 	return r.OK
 }
 
 // TakeAll is Take for several keys, all or none.
-func (w *World) TakeAll(host int, asks ...Request) bool {
+func (w *World) TakeAll(host int, requests ...Request) bool {
 	n := w.nodes[host]
 	if n.gone || n.leaving {
 		return false
 	}
 	var items []op.Item
 	var before []table.Result
-	for _, a := range asks {
-		k := w.key(a.Limit, a.Key)
-		items = append(items, op.Item{Req: n.request(op.Take, k, a.N)})
+	for _, request := range requests {
+		k := w.key(request.Limit, request.Key)
+		items = append(items, op.Item{Req: n.request(op.Take, k, request.N)})
 		before = append(before, n.peek(k))
 		n.recordIfFull(k.index, before[len(before)-1])
 	}
 	ok := n.executor().TakeAll(n.now(), items)
-	for i, a := range asks {
-		k := w.key(a.Limit, a.Key)
+	for i, request := range requests {
+		k := w.key(request.Limit, request.Key)
 		items[i].Res.OK = ok
-		n.checkDecision(k, a.N, before[i], items[i].Res.Result)
+		n.checkDecision(k, request.N, before[i], items[i].Res.Result)
 		if ok {
-			w.recordTake(n, k, a.N, items[i].Res.Receipt.Mark)
+			w.recordTake(n, k, request.N, items[i].Res.Receipt.Mark)
 		}
 	}
 	return ok
@@ -136,7 +136,7 @@ func (w *World) recordDelta(n *Node, k *key, events int64, mark table.Row) int {
 func (w *World) recordAllowed(n *Node, k *key, events int64, at int) {
 	w.Stats.Takes++
 	w.recordConsumed(n, k, events, at)
-	w.checkExcess(n, k, at)
+	w.checkOvershoot(n, k, at)
 	n.peek(k)
 }
 

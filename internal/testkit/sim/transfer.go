@@ -171,7 +171,7 @@ func (n *Node) recordTransferredKey(k *key, how mergeMode) {
 	}
 	c.recorded[k.index] = true
 	if s := n.donorSnapshot(); s != nil && how == ignored {
-		n.followNumbers(k, (*s)[k.index].origins)
+		n.followAppliedNumbers(k, (*s)[k.index].origins)
 		n.keptFile = n.fromFile
 	} else if s != nil {
 		n.inheritKey(k, (*s)[k.index], how)
@@ -180,40 +180,40 @@ func (n *Node) recordTransferredKey(k *key, how mergeMode) {
 
 // inheritKey sets the node's accounts of a key to the donor's, plus the node's own usage that the
 // donor had not received.
-func (n *Node) inheritKey(k *key, g *keyCopy, how mergeMode) {
+func (n *Node) inheritKey(k *key, copied *keyCopy, how mergeMode) {
 	w, b := n.w, &n.book
-	own := g.origins[n.id]
+	own := copied.origins[n.id]
 	partly := b.active[k.index] && !own.complete(own.end()) // its log dropped records that the donor never received
 	if how == byMaximum {
 		w.reach(ByMaximum)
 		w.opts.Lossy = w.opts.Lossy || n.fromFile // either the usage that only the file has or the usage that it lacks is lost
-		if w.opts.Ledger.MaxBytes == 0 && w.Stats.Lost == 0 && own.complete(own.end()) && covered(n.incoming.before[k.index], g.vector, n.id) {
-			w.failf("%v takes the greater of two counts of key %d, and %v has all that it has: %v, %v", n, k.index, n.incoming.donor, n.incoming.before[k.index], g.vector)
+		if w.opts.Ledger.MaxBytes == 0 && w.Stats.Lost == 0 && own.complete(own.end()) && covered(n.incoming.before[k.index], copied.vector, n.id) {
+			w.failf("%v takes the greater of two counts of key %d, and %v has all that it has: %v, %v", n, k.index, n.incoming.donor, n.incoming.before[k.index], copied.vector)
 		}
 	}
 	for _, origin := range slices.Sorted(maps.Keys(b.accounts)) {
-		if _, named := g.origins[origin]; !named && how == byReplacement {
+		if _, named := copied.origins[origin]; !named && how == byReplacement {
 			n.replaceAccount(k, origin, originUsage{}, how)
 		}
 	}
-	for _, origin := range slices.Sorted(maps.Keys(g.origins)) {
+	for _, origin := range slices.Sorted(maps.Keys(copied.origins)) {
 		if origin != n.id {
-			n.replaceAccount(k, origin, g.origins[origin], how)
+			n.replaceAccount(k, origin, copied.origins[origin], how)
 		}
 	}
-	n.inheritHolds(k, g, how)
-	if b.inexact[k.index] = g.inexact || partly || how == byMaximum; b.inexact[k.index] {
+	n.inheritHolds(k, copied, how)
+	if b.inexact[k.index] = copied.inexact || partly || how == byMaximum; b.inexact[k.index] {
 		w.reach(PartialMerges)
 	}
-	if b.timeError[k.index] = max(b.timeError[k.index], g.timeError); how == byReplacement {
-		b.timeError[k.index] = g.timeError
+	if b.timeError[k.index] = max(b.timeError[k.index], copied.timeError); how == byReplacement {
+		b.timeError[k.index] = copied.timeError
 	}
-	b.refilled[k.index], b.copiedAt[k.index] = g.refilled, w.now
+	b.refilled[k.index], b.copiedAt[k.index] = copied.refilled, w.now
 	rest := n.ownRemainder(k, own.amounts)
-	if b.fullAt[k.index] = max(b.fullAt[k.index], g.fullAt); len(rest) == 0 {
-		b.fullAt[k.index] = g.fullAt
+	if b.fullAt[k.index] = max(b.fullAt[k.index], copied.fullAt); len(rest) == 0 {
+		b.fullAt[k.index] = copied.fullAt
 	}
-	n.inheritTally(k, g, rest, n.incoming.donor, n.incoming.newest[k.index])
+	n.inheritTally(k, copied, rest, n.incoming.donor, n.incoming.newest[k.index])
 }
 
 // covered reports whether by includes every log record of vector, except those of self.

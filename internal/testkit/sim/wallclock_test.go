@@ -6,6 +6,10 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// overshootTolerance allows for takes that a node decides before its peers' latest usage arrives. It is an
+// empirical tolerance, not a derived bound, and is far below the 50 events that a wrongly started window adds.
+const overshootTolerance = 4
+
 // clusterTimeSpread returns the largest difference between two nodes' cluster times.
 func (w *World) clusterTimeSpread() (most int64) {
 	for _, n := range w.nodes {
@@ -51,8 +55,8 @@ func TestWallClockJumps(t *testing.T) {
 				t.Error(err)
 			}
 
-			if got := w.keys[0].total; got < 50 || got > 54 {
-				t.Errorf("algorithm %d, %d s: got %d allowed, want 50 plus at most 4 of overshoot", l.Algorithm, jump/Second, got)
+			if got := w.keys[0].total; got < 50 || got > 50+overshootTolerance {
+				t.Errorf("algorithm %d, %d s: got %d allowed, want 50 plus at most %d of overshoot", l.Algorithm, jump/Second, got, overshootTolerance)
 			}
 			if got := w.clusterTimeSpread(); got > w.opts.Net.Delay {
 				t.Errorf("%d s: cluster times are %d µs apart, want at most the network delay", jump/Second, got/Microsecond)
@@ -61,8 +65,8 @@ func TestWallClockJumps(t *testing.T) {
 	}
 }
 
-// A standalone node follows its wall clock. After a jump forward, it catches up gradually. After a jump back,
-// its usage counts in the window that is now current, and expires when that window ends.
+// A standalone node keeps its usage when its wall clock jumps forward or back. The usage counts in the window
+// that is current after the jump, and expires with that window.
 func TestWallClockJumpsOnStandaloneNode(t *testing.T) {
 	testkit.Long(t)
 	for _, jump := range []int64{11 * Second, -8 * hour} {
@@ -126,12 +130,13 @@ func TestSkewedNodeJoins(t *testing.T) {
 			}
 
 			w.Take(node0, Request{Key: firstKey, N: 20})
-			w.Drive(Load{PerSecond: 100, Nodes: []float64{1, 1, 1, 5}}, 2*Second)
+			loadWeights := []float64{1, 1, 1, 5} // the skewed node gets five of every eight requests, on average
+			w.Drive(Load{PerSecond: 100, Nodes: loadWeights}, 2*Second)
 			if err := w.Run(2 * Second); err != nil {
 				t.Error(err)
 			}
-			if got := w.keys[0].total; got < 50 || got > 54 {
-				t.Errorf("algorithm %d, %d s: got %d allowed, want 50 plus at most 4 of overshoot", l.Algorithm, skew/Second, got)
+			if got := w.keys[0].total; got < 50 || got > 50+overshootTolerance {
+				t.Errorf("algorithm %d, %d s: got %d allowed, want 50 plus at most %d of overshoot", l.Algorithm, skew/Second, got, overshootTolerance)
 			}
 			if err := w.Converge(10 * Second); err != nil {
 				t.Error(err)

@@ -4,7 +4,7 @@ package sim
 type Load struct {
 	PerSecond    float64
 	Even         bool      // requests arrive at equal intervals, round-robin
-	Nodes        []float64 // the share of each node; default equal
+	Nodes        []float64 // load weights: each node's relative share of the requests; default equal
 	Limits       []int     // the limits to use; default all
 	Most         int64     // the most events per request; default 1
 	Hot          float64   // the share that goes to the first key of its limit
@@ -13,9 +13,9 @@ type Load struct {
 	On, Off      int64     // durations of traffic and pauses; 0: no pauses
 }
 
-// Drive starts a load that runs for the duration last.
-func (w *World) Drive(l Load, last int64) {
-	gap, end := int64(Second/l.PerSecond), w.now+last
+// Drive starts a load that runs for the given duration.
+func (w *World) Drive(l Load, duration int64) {
+	interval, end := int64(Second/l.PerSecond), w.now+duration
 	began, turn := w.now, 0
 	var next func()
 	next = func() {
@@ -27,9 +27,9 @@ func (w *World) Drive(l Load, last int64) {
 			turn++
 		}
 		if l.Even {
-			w.After(gap, next)
+			w.After(interval, next)
 		} else {
-			w.After(1+w.rand.Int64N(2*gap), next)
+			w.After(1+w.rand.Int64N(2*interval), next)
 		}
 	}
 	w.After(0, next)
@@ -89,9 +89,9 @@ func (w *World) pick(shares []float64) int {
 }
 
 // Burst sends simultaneous requests for one event of a key to every node.
-func (w *World) Burst(limit, k, asks int) {
+func (w *World) Burst(limit, k, perNode int) {
 	for host := range w.nodes {
-		for range asks {
+		for range perNode {
 			w.Take(host, Request{limit, k, 1})
 		}
 	}

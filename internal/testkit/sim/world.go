@@ -21,7 +21,7 @@ type World struct {
 
 	nodes       []*Node               // by host: its latest incarnation, alive or not
 	byID        map[uint64]*Node      // all incarnations so far
-	dead        []*Node               // incarnations that crashed, in that order
+	dead        []*Node               // incarnations that crashed or left, in that order
 	partitions  map[[2]int]*partition // by hosts: from, to
 	faultsEnded bool                  // no more faults
 
@@ -106,7 +106,7 @@ func (w *World) Converge(atMost int64) error {
 	w.heal()
 	const step = 50 * Millisecond
 	replicated := false
-	for spent := int64(0); ; spent += step {
+	for elapsed := int64(0); ; elapsed += step {
 		if err := w.Run(step); err != nil {
 			return err
 		}
@@ -116,10 +116,10 @@ func (w *World) Converge(atMost int64) error {
 			problem, deadline = cmp.Or(problem, w.disagreement()), atMost+repairDeadline
 		}
 		if problem == "" {
-			return w.checkQuiet()
+			return w.checkIdle()
 		}
-		if spent > deadline {
-			return w.failf("not quiet after %d ms: %s", spent/Millisecond, problem)
+		if elapsed > deadline {
+			return w.failf("not quiet after %d ms: %s", elapsed/Millisecond, problem)
 		}
 	}
 }
