@@ -2,8 +2,8 @@ package gossip
 
 import "testing"
 
-// A new incarnation of a name frees the dead one's cursor, but only when its own
-// WELCOME has stated its numbers.
+// When a peer restarts under the same name, an origin frees the dead incarnation's cursor. It first waits for the new
+// incarnation to answer its HELLO with a WELCOME, which reports how much of the origin's log that peer has applied.
 func TestNewIncarnationFreesTheOldCursor(t *testing.T) {
 	for _, deathNoticedLate := range []bool{false, true} {
 		w, a, old := newPair(t)
@@ -12,7 +12,7 @@ func TestNewIncarnationFreesTheOldCursor(t *testing.T) {
 			a.markDead(old)
 		}
 		w.crash(old)
-		a.consume(1, 2, 3)
+		a.consumePerKey(1, 2, 3)
 
 		restarted := w.addNode("b")
 		restarted.markAlive(a)

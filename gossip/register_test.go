@@ -8,7 +8,10 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// A Record is the replicated state of one hold or ban, not a log record.
+// A Record is the replicated state of one hold or ban, not a log record. Its Until is when this version ends.
+// Its life is the time until which any of its versions can have an effect, so it is at least Until.
+//
+// START is the frame that ends a session's handshake. It carries all of the sender's Records.
 
 // After a record's life ends, a node accepts it from peers for exactly PartitionMemory, and remembers it for
 // twice as long.

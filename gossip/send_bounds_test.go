@@ -14,7 +14,7 @@ func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 		w, a, b := newPair(t)
 		for range inFlight {
 			w.advanceClock(10 * ms)
-			a.consume(1, 1, 1)
+			a.consumePerKey(1, 1, 1)
 			a.tick()
 		}
 
@@ -22,7 +22,7 @@ func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 		wantEntries := 3*inFlight + 4 // three keys in each unacknowledged batch, and four in all later flushes
 		size := 0
 		for i := range 2000 {
-			a.consume(1, int64(i), 1, -1)
+			a.consumePerKey(1, int64(i), 1, -1)
 			entries, bytes := a.Size()
 			if entries > wantEntries {
 				t.Fatalf("after %d log records: got %d entries, want %d at most", i, entries, wantEntries)
@@ -78,7 +78,7 @@ func TestLogHasRoomForEveryKey(t *testing.T) {
 func TestNodeWithoutPeersRetainsNothing(t *testing.T) {
 	w := newWorld(t)
 	a := w.addNode("a")
-	a.consume(1, 2, 3)
+	a.consumePerKey(1, 2, 3)
 	if entries, bytes := a.Size(); entries != 0 || bytes != 0 || a.Head() != 1 || !a.Quiet() || !a.Heard() {
 		t.Errorf("got %d entries, %d bytes, head %d; want 0, 0, 1", entries, bytes, a.Head())
 	}
@@ -103,7 +103,7 @@ func TestFullLogDropsCursorsInOrder(t *testing.T) {
 
 	flushAndDeliver := func() {
 		w.advanceClock(10 * ms)
-		a.consume(distinctAmounts(20)...)
+		a.consumePerKey(distinctAmounts(20)...)
 		w.runUntilIdle()
 	}
 	flushAndDeliver()

@@ -60,7 +60,7 @@ func TestCongestedLinkMakesProgress(t *testing.T) {
 		}
 	}
 
-	a.consume(slices.Repeat([]int64{1}, 1000)...)
+	a.consumePerKey(slices.Repeat([]int64{1}, 1000)...)
 	for i := 0; i < 16 || s.waited > 1000*ms; i++ { // until the link has adapted and a frame was just sent
 		s.runOneSecond()
 	}
@@ -168,7 +168,7 @@ func TestSlowLinkIsNotFloodedWithCopies(t *testing.T) {
 func TestVerySlowLinkGetsSmallFrames(t *testing.T) {
 	_, a, b := newPair(t)
 	s := &slowStream{a: a, perByte: ms / 5} // 5 kB/s
-	a.consume(slices.Repeat([]int64{1}, 10_000)...)
+	a.consumePerKey(slices.Repeat([]int64{1}, 10_000)...)
 	for range 180 {
 		s.runOneSecond()
 	}

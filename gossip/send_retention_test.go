@@ -23,7 +23,7 @@ func TestCursorsAreKeptWhileUsageAffectsDecisions(t *testing.T) {
 
 	for range 10 {
 		w.advanceClock(a.cfg.PartitionMemory)
-		a.consume(1, 1)
+		a.consumePerKey(1, 1)
 		a.tick()
 		b.tick()
 	}
@@ -89,7 +89,7 @@ func TestStaleEntriesAreDropped(t *testing.T) {
 	a.markDead(b)
 	a.consume(5)
 	w.advanceClock(hour)
-	a.consume(0, 7) // on another key
+	a.consumePerKey(0, 7) // on key 1
 	a.tick()
 	if entries, _ := a.Size(); entries != 2 || a.Forgiven() != 0 {
 		t.Errorf("while a live peer lacks them: got %d entries, %d events discarded, want 2 and 0", entries, a.Forgiven())
@@ -109,6 +109,8 @@ func TestStaleEntriesAreDropped(t *testing.T) {
 		t.Errorf("got %d entries, %d events discarded, want 0 and 12", entries, a.Forgiven())
 	}
 
+	// Only the handshake is delivered, and no batch, so b has applied nothing. If START skipped the two emptied
+	// log records, b would move to 2 and count them as lost.
 	w.deliverAll(w.intercept(sentBy(a, kindHello)))
 	w.deliverAll(w.intercept(sentBy(b, kindWelcome)))
 	w.deliverAll(w.intercept(sentBy(a, kindStart)))
@@ -134,10 +136,13 @@ func TestLongDeadPeersAreBounded(t *testing.T) {
 		t.Fatalf("got %d cursors, want %d for PartitionMemory", got, peers)
 	}
 
+	// The peers exceed PartitionMemory a few at a time, in the order of their deaths.
 	for range peers {
 		w.advanceClock(a.cfg.PartitionMemory / peers)
 		a.tick()
 	}
+
+	// A tick drops at most one excess cursor, so the rest need more ticks.
 	w.advanceClock(a.cfg.PartitionMemory)
 	for range peers {
 		a.tick()
@@ -148,8 +153,9 @@ func TestLongDeadPeersAreBounded(t *testing.T) {
 	}
 }
 
-// A node keeps the applied numbers of at most maxSilent silent origins, but forgets none before that is safe.
-// It forgets an origin that left gracefully early, unless repair needs its number.
+// A node normally keeps a silent origin's applied number for sourceTTL (64 days). It forgets the oldest numbers
+// beyond maxSilent sooner, and also that of an origin that left gracefully, unless repair needs it. But it keeps all
+// for minSourceTTL (20 minutes): until then, an origin may take a missing number for 0, and send its log again.
 func TestSilentNumbersAreBounded(t *testing.T) {
 	const withRepair, withoutRepair = true, false
 	const oldestKept = 1000 + 100 // without repair, the origin that left frees one more place
@@ -171,11 +177,11 @@ func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
 	}
 	a.sources[leftGracefully].left = true
 
-	safe := a.minSourceTTL() + a.cfg.Timeout
-	w.advanceClock(safe)
+	allKeptFor := a.minSourceTTL() + a.cfg.Timeout // Timeout is a margin for clock drift
+	w.advanceClock(allKeptFor)
 	a.tick()
 	if got := len(a.sources); got != maxSilent+100 {
-		t.Fatalf("got %d numbers before it is safe to forget any, want all %d", got, maxSilent+100)
+		t.Fatalf("got %d numbers after minSourceTTL + Timeout, want all %d", got, maxSilent+100)
 	}
 
 	w.advanceClock(1000 * ms)
@@ -191,13 +197,16 @@ func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
 	}
 }
 
-// A node that should have its peers' counts reports a loss if it has no sequence number for a log
-// whose first records have been dropped.
+// A node has no applied number for a log whose first records have been dropped. With Config.Joins, it counts them
+// as lost, because a state transfer should have brought it their usage. Without Joins, it expects no earlier usage.
 func TestLossOfAnUnknownLogIsCounted(t *testing.T) {
 	for _, joins := range []bool{true, false} {
 		w := newWorld(t)
-		a, b := w.addNode("a"), w.addNode("b", func(c *Config) { c.Joins, c.Repairs, c.First = joins, joins, true })
-		b.standalone = false // as if it had replicated its log, so it does not join again
+		a, b := w.addNode("a"), w.addNode("b", func(c *Config) {
+			c.Joins, c.Repairs = joins, joins // Repairs requires Joins
+			c.First = true                    // b starts without a state transfer
+		})
+		b.standalone = false // nor does it begin one when it discovers a
 		for range 3 {
 			a.consume(1) // dropped at once, because a has no peer
 		}

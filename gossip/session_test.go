@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// A session opens with the origin's HELLO, the peer's WELCOME and the origin's START; see Sessions in README.md.
+
 // Replaying all frames of a session applies nothing again, even after the receiver has forgotten the origin.
 func TestLateFramesOfADeadSession(t *testing.T) {
 	w, origin, peer := newPair(t)

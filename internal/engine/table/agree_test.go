@@ -68,7 +68,7 @@ func TestTablesAgree(t *testing.T) {
 		defs := []Def{fixed(30, 10*second), sliding(40, 15*second), fixed(1000, 60*second)}
 		for node := range 3 {
 			tab := New(Config{Record: keepDeltas})
-			tab.SetWall(1_700_000_000*second + int64(node)*second/4) // clocks differ a little
+			tab.SetWall(clockOffset(1_700_000_000*second + int64(node)*second/4)) // clocks differ a little
 			var limits []*Limit
 			for limit, d := range defs {
 				limits = append(limits, define(t, tab, string(rune('a'+limit)), d))
@@ -89,7 +89,7 @@ func TestTablesAgree(t *testing.T) {
 				node, limit, hash := rnd.IntN(3), rnd.IntN(len(defs)), keyHash(rnd.IntN(4))
 				tab, l := c.tables[node], c.limits[node][limit]
 				n := 1 + rnd.Int64N(3)
-				mark := tab.Mark(l, c.now)
+				mark := tab.TimeOrWindowAt(l, c.now)
 				switch op := rnd.IntN(20); {
 				case op < 13:
 					if tab.Take(l, hash, c.now, n).OK {

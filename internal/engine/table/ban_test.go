@@ -131,7 +131,7 @@ func TestBansAreBounded(t *testing.T) {
 func TestBanNeedsNoEntry(t *testing.T) {
 	const bannedEarly, sweptKey = 1000, 1001 // hashes; the first is banned before its limit is defined
 	tab := New(Config{MaxKeys: 14})
-	l := learn(t, tab, ID("x"), Def{})
+	l := learn(t, tab, ID("x"), noDefinition)
 	tab.Ban(l, bannedEarly, timeZero, endsAt(hour))
 	define(t, tab, "x", tokenBucket(1, second, 10))
 	tab.Take(l, sweptKey, timeZero, events(1))

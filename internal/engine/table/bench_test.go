@@ -159,7 +159,7 @@ func millionKeyTakes(b *testing.B, d Def, overrides ...Def) func(n int) {
 	const keys = 1_000_000
 	tab := New(Config{Record: keepDeltas})
 	tab.SetNodes(3)
-	tab.SetWall(1_700_000_000 * second)
+	tab.SetWall(clockOffset(1_700_000_000 * second))
 	l := define(b, tab, "api", d)
 	buf := []byte("user:????????")
 	hash := func(i uint64) uint64 {
@@ -244,7 +244,7 @@ func BenchmarkTakeAllOfThree(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			tab := New(Config{Record: keepDeltas})
-			tab.SetWall(1_700_000_000 * second)
+			tab.SetWall(clockOffset(1_700_000_000 * second))
 			var l [3]*Limit
 			for i, d := range defs {
 				l[i] = define(b, tab, string(rune('a'+i)), d)

@@ -17,8 +17,10 @@ func TestStalledCaller(t *testing.T) {
 		"Hold":      func(tab *Table, l *Limit, at int64) { tab.Hold(l, testKey, at, events(1)) },
 		"Spend":     func(tab *Table, l *Limit, at int64) { tab.Spend(l, testKey, at, events(1), replicated) },
 		"Borrow":    func(tab *Table, l *Limit, at int64) { tab.Borrow(l, testKey, at, events(1)) },
-		"Refund":    func(tab *Table, l *Limit, at int64) { tab.Refund(l, testKey, at, events(1), tab.Mark(l, now)) },
-		"Reset":     func(tab *Table, l *Limit, at int64) { tab.Reset(l, testKey, at) },
+		"Refund": func(tab *Table, l *Limit, at int64) {
+			tab.Refund(l, testKey, at, events(1), tab.TimeOrWindowAt(l, now))
+		},
+		"Reset": func(tab *Table, l *Limit, at int64) { tab.Reset(l, testKey, at) },
 		"Charge": func(tab *Table, l *Limit, at int64) {
 			tab.Charge(l, testKey, at, Row{N: 1, Start: now}, maxDebt(second))
 		},
@@ -50,7 +52,7 @@ func TestStepWall(t *testing.T) {
 		for _, jump := range []int64{-72 * hour, -8 * hour, -11 * second, 11 * second, 30 * hour, 72 * hour} {
 			tab := New(Config{MaxKeys: 10, Record: keepDeltas})
 			l := define(t, tab, kind, d)
-			tab.SetWall(start)
+			tab.SetWall(clockOffset(start))
 			tab.Take(l, testKey, timeZero, events(6))
 			tab.StepWall(timeZero, start+jump)
 			unsent := int64(0)
@@ -79,9 +81,9 @@ func TestCarry(t *testing.T) {
 	} {
 		tab := New(Config{MaxKeys: 10})
 		l := define(t, tab, "x", fixed(10, day))
-		tab.SetWall(start - day)
+		tab.SetWall(clockOffset(start - day))
 		tab.Take(l, testKey, timeZero, events(9))
-		tab.SetWall(start)
+		tab.SetWall(clockOffset(start))
 		tab.Take(l, testKey, timeZero, events(6))
 		tab.StepWall(c.now, start+c.jump)
 

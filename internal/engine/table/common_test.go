@@ -37,7 +37,11 @@ func rawHash(hash uint64) uint64     { return hash }
 func limitID(id uint64) uint64       { return id }
 func endsAt(time int64) int64        { return time }
 func maxDebt(refillTime int64) int64 { return refillTime }
+func clockOffset(ns int64) int64     { return ns } // cluster time minus the caller's time
 func shardCount(n int) int           { return n }
+
+// Indexes of Saved.Counts, which has a key's events in the window that starts at Saved.At, and in the two before it.
+const newestWindow, oneBefore, twoBefore = 0, 1, 2
 
 // keyRange is the key numbers in [from, to). keyHash gives their hashes.
 type keyRange struct{ from, to int }
@@ -89,8 +93,10 @@ func define(t testing.TB, tab *Table, name string, d Def) *Limit {
 	return l
 }
 
-// learn registers a limit as received from a peer, and fails the test on an error. With a zero Def,
-// the limit has no definition yet.
+// noDefinition is the Def of a limit that is known only by its ID so far. Its Kind is Unknown.
+var noDefinition Def
+
+// learn registers a limit as received from a peer, and fails the test on an error.
 func learn(t testing.TB, tab *Table, id uint64, d Def) *Limit {
 	t.Helper()
 	l, err := tab.Learn(id, d)
@@ -115,14 +121,17 @@ type delta struct {
 	n, start int64
 }
 
-// flushByKey flushes all unsent deltas, and sums each key's events by time or window. The Rows that
-// index the sums have N = 0, like a result of Mark.
-func flushByKey(tab *Table) map[limitKey]map[Row]int64 {
-	all := map[limitKey]map[Row]int64{}
+// eventsByTime sums events by the time or window in which they count. Its keys are Rows without events:
+// {Start} is a time, and {Start, Per} is the window of length Per that begins at Start.
+type eventsByTime = map[Row]int64
+
+// flushByKey flushes all unsent deltas, and sums each key's events by time or window.
+func flushByKey(tab *Table) map[limitKey]eventsByTime {
+	all := map[limitKey]eventsByTime{}
 	tab.Drain(allDeltas, func(l *Limit, hash uint64, r Row) {
 		at := all[limitKey{l, hash}]
 		if at == nil {
-			at = map[Row]int64{}
+			at = eventsByTime{}
 			all[limitKey{l, hash}] = at
 		}
 		at[Row{Start: r.Start, Per: r.Per}] += r.N

@@ -20,7 +20,7 @@ func TestOverridesPreserveUsage(t *testing.T) {
 	for seed := range testkit.Seeds(t, 200) {
 		rnd, now := rand.New(rand.NewPCG(seed, 1)), second
 		tab := New(Config{Record: keepDeltas, MaxKeys: 100, Now: func() int64 { return now }})
-		l := learn(t, tab, ID("x"), Def{})
+		l := learn(t, tab, ID("x"), noDefinition)
 		var used, unsent, until [keys]int64 // by key; until is when the override expires
 		var overrides [keys]Def
 		flush := func(_ *Limit, hash uint64, r Row) { unsent[hash] -= r.N }

@@ -44,7 +44,7 @@ func TestLearn(t *testing.T) {
 		t.Errorf("learned: %v, defined %v, want %v and false", *l.Def(), l.Defined(), theirs)
 	}
 
-	learn(t, tab, ID("api"), Def{})
+	learn(t, tab, ID("api"), noDefinition)
 	if *l.Def() != theirs {
 		t.Errorf("after learning an empty definition: got %v, want %v", *l.Def(), theirs)
 	}

@@ -133,7 +133,7 @@ func TestHashDependsOnSeedAndLimit(t *testing.T) {
 		}
 	}
 	one, two := New(Config{Seed: [16]byte{7}}), New(Config{Seed: [16]byte{7}, MaxKeys: 10})
-	a, b := define(t, one, "a", tokenBucket(1, 1, 1)), learn(t, two, ID("a"), Def{})
+	a, b := define(t, one, "a", tokenBucket(1, 1, 1)), learn(t, two, ID("a"), noDefinition)
 	if a.Hash("k") != b.Hash("k") || a.overflow != b.overflow {
 		t.Error("two nodes with the same seed hash a key differently")
 	}

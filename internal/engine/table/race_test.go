@@ -101,7 +101,7 @@ func testExactTotals(t *testing.T, d Def) {
 	})
 	background(func() { // the remaining operations, none of which changes a key of l
 		tab.Ban(other, other.Hash("banned"), timeZero, endsAt(int64(len(hashes))))
-		tab.SetWall(0)
+		tab.SetWall(clockOffset(0))
 		tab.Dump(timeZero, func(*Limit, *Saved) {})
 		tab.Restore(other, timeZero, &Saved{Hash: other.Hash("restored"), At: 2 * second})
 		tab.Hold(other, other.Hash("held"), timeZero, events(1))

@@ -15,11 +15,11 @@ func TestRefundOfALogIsSentByAge(t *testing.T) {
 	for name, c := range map[string]struct {
 		per     int64
 		flushed bool // the recent take
-		want    map[Row]int64
+		want    eventsByTime
 	}{
-		"flushed": {per: hour, flushed: true, want: map[Row]int64{{Start: recent}: -2, {Start: old}: -2}},
-		"unsent":  {per: hour, flushed: false, want: map[Row]int64{{Start: old}: -2}},
-		"expired": {per: 50 * second, flushed: true, want: map[Row]int64{{Start: recent}: -2}},
+		"flushed": {per: hour, flushed: true, want: eventsByTime{{Start: recent}: -2, {Start: old}: -2}},
+		"unsent":  {per: hour, flushed: false, want: eventsByTime{{Start: old}: -2}},
+		"expired": {per: 50 * second, flushed: true, want: eventsByTime{{Start: recent}: -2}},
 	} {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, "x", slidingLog(10, c.per))
@@ -103,10 +103,10 @@ func TestRefundOfTwoTakes(t *testing.T) {
 	for name, c := range map[string]struct {
 		per     int64
 		flushed bool
-		want    map[Row]int64
+		want    eventsByTime
 	}{
-		"both unsent": {per: hour, flushed: false, want: map[Row]int64{{Start: 100 * second}: 3 + 2 - 4}},
-		"short log":   {per: 20 * second, flushed: true, want: map[Row]int64{{Start: 100 * second}: -4}},
+		"both unsent": {per: hour, flushed: false, want: eventsByTime{{Start: 100 * second}: 3 + 2 - 4}},
+		"short log":   {per: 20 * second, flushed: true, want: eventsByTime{{Start: 100 * second}: -4}},
 	} {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, "x", slidingLog(10, c.per))

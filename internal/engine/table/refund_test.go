@@ -18,7 +18,7 @@ func TestRefund(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, d)
-			mark := tab.Mark(l, now)
+			mark := tab.TimeOrWindowAt(l, now)
 			tab.Take(l, testKey, now, events(4))
 			tab.Take(l, testKey, now, events(3))
 			tab.Drain(allDeltas, discardDelta)
@@ -30,7 +30,7 @@ func TestRefund(t *testing.T) {
 			if got := tab.remaining(l, testKey, now); got != 10-3 {
 				t.Errorf("%d remain, want 7", got)
 			}
-			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{mark: -4}) {
+			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, eventsByTime{mark: -4}) {
 				t.Errorf("flushed %v, want a refund of 4 at %v", got, mark)
 			}
 
@@ -47,7 +47,7 @@ func TestRefund(t *testing.T) {
 					t.Errorf("refunded %d of %d events of an unused key, want 0", got, n)
 				}
 			}
-			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{mark: -3}) {
+			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, eventsByTime{mark: -3}) {
 				t.Errorf("flushed %v, want a refund of 3", got)
 			}
 			checkInvariants(t, tab)
@@ -60,7 +60,7 @@ func TestRefundBeforeFlush(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		mark := tab.Mark(l, 100*second)
+		mark := tab.TimeOrWindowAt(l, 100*second)
 		tab.Take(l, testKey, 100*second, events(4))
 		tab.Refund(l, testKey, 100*second, events(4), mark)
 		if got := flushByKey(tab); len(got) != 0 {
@@ -100,7 +100,7 @@ func TestRefundByMark(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			l := define(t, tab, name, c.def)
 			tab.Take(l, testKey, 105*second, events(6))
-			mark := tab.Mark(l, 105*second)
+			mark := tab.TimeOrWindowAt(l, 105*second)
 			tab.Drain(allDeltas, discardDelta)
 
 			if got := tab.Refund(l, testKey, step.now*second, events(4), mark); got != step.refunded {
@@ -131,7 +131,7 @@ func TestRefundOfSentAndUnsent(t *testing.T) {
 	tab.Take(l, testKey, 105*second, events(4))
 	tab.Refund(l, testKey, 106*second, events(2), Row{Start: 101 * second})
 	tab.Refund(l, testKey, 106*second, events(1), Row{Start: 105 * second})
-	want := map[Row]int64{{Start: 101 * second}: -2, {Start: 105 * second}: 4 - 1}
+	want := eventsByTime{{Start: 101 * second}: -2, {Start: 105 * second}: 4 - 1}
 	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("flushed %v, want %v", got, want)
 	}
@@ -149,7 +149,7 @@ func TestRefundBeforeItsTake(t *testing.T) {
 	if got := tab.Take(l, testKey, 5*second, events(5)); !got.OK || got.Remaining != 10+3-5 {
 		t.Errorf("a take of 5: got %+v, want 8 remaining", got)
 	}
-	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{{Per: 10 * second}: 5}) {
+	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, eventsByTime{{Per: 10 * second}: 5}) {
 		t.Errorf("flushed %v, want 5 events", got)
 	}
 
@@ -204,7 +204,7 @@ func TestResetOfTwoWindows(t *testing.T) {
 	if got := tab.Reset(l, testKey, 115*second); got != 8/2+3 { // half of the previous window counts
 		t.Errorf("reset %d, want 4 + 3", got)
 	}
-	want := map[Row]int64{{Start: 100 * second, Per: 10 * second}: -8, {Start: 110 * second, Per: 10 * second}: -3}
+	want := eventsByTime{{Start: 100 * second, Per: 10 * second}: -8, {Start: 110 * second, Per: 10 * second}: -3}
 	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("flushed %v, want %v", got, want)
 	}
@@ -213,9 +213,9 @@ func TestResetOfTwoWindows(t *testing.T) {
 // Refund, Reset and Borrow do nothing under an unlimited, blocked or undefined limit.
 func TestNoRefundOrLoanWithoutARate(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
-	for _, l := range []*Limit{define(t, tab, "a", Def{Kind: Unlimited}), define(t, tab, "b", Def{Kind: Blocked}), learn(t, tab, limitID(5), Def{})} {
+	for _, l := range []*Limit{define(t, tab, "a", Def{Kind: Unlimited}), define(t, tab, "b", Def{Kind: Blocked}), learn(t, tab, limitID(5), noDefinition)} {
 		tab.Charge(l, testKey, timeZero, Row{N: 5}, noDebt)
-		if got := tab.Refund(l, testKey, timeZero, events(1), tab.Mark(l, timeZero)) + tab.Reset(l, testKey, timeZero); got != 0 {
+		if got := tab.Refund(l, testKey, timeZero, events(1), tab.TimeOrWindowAt(l, timeZero)) + tab.Reset(l, testKey, timeZero); got != 0 {
 			t.Errorf("%v: refunded and reset %d events, want 0", l.Def().Kind, got)
 		}
 		if _, ok := tab.Borrow(l, testKey, timeZero, events(1)); ok {
@@ -409,7 +409,7 @@ func TestExemptKeyGetsNoRefund(t *testing.T) {
 func TestResetIsRemembered(t *testing.T) {
 	k := newOneKey(t, slowRate)
 	k.take(10)
-	k.tab.SetWall(hour)
+	k.tab.SetWall(clockOffset(hour))
 	before := k.l.Resets()
 	k.tab.Reset(k.l, key1, second)
 	if got := k.l.LastReset(key1); got != hour+second || !k.l.ResetSince(key1, before) {
@@ -456,7 +456,7 @@ func TestRefundOfALocalLimitIsNotSent(t *testing.T) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
 		tab.Take(l, key1, timeZero, events(5))
-		if n, sent := tab.Refund(l, key1, timeZero, events(2), tab.Mark(l, timeZero)), flushByKey(tab); n != 2 || len(sent) > 0 {
+		if n, sent := tab.Refund(l, key1, timeZero, events(2), tab.TimeOrWindowAt(l, timeZero)), flushByKey(tab); n != 2 || len(sent) > 0 {
 			t.Errorf("%s: refunded %d and sent %v, want 2 and nothing", name, n, sent)
 		}
 	}

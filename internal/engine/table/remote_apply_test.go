@@ -128,7 +128,7 @@ func TestChargeBeforeDefinition(t *testing.T) {
 		for _, way := range []string{"define", "learn"} {
 			t.Run(name+" "+way, func(t *testing.T) {
 				tab := New(Config{Record: keepDeltas})
-				l := learn(t, tab, ID("later"), Def{})
+				l := learn(t, tab, ID("later"), noDefinition)
 				if l.Defined() || l.Def().Kind != Unknown {
 					t.Fatalf("defined: %v, %+v, want an undefined limit", l.Defined(), l.Def())
 				}
@@ -178,7 +178,7 @@ func TestSweepOfDeltasThatPrecededTheDefinition(t *testing.T) {
 		{tokenBucket(1, second, 10), 0},
 	} {
 		tab := New(Config{MaxKeys: 1000})
-		l := learn(t, tab, limitID(9), Def{})
+		l := learn(t, tab, limitID(9), noDefinition)
 		for i := range uint64(50) {
 			tab.Charge(l, i*goldenRatio, timeZero, Row{N: 1, Start: timeZero}, noDebt)
 		}
@@ -202,10 +202,10 @@ func TestChargeAnything(t *testing.T) {
 		tab := New(Config{Record: keepDeltas, MaxKeys: 100})
 		limits := []*Limit{}
 		for name, d := range allAlgorithms(7, 13*second) {
-			limits = append(limits, define(t, tab, name, d), learn(t, tab, ID("later"+name), Def{}))
+			limits = append(limits, define(t, tab, name, d), learn(t, tab, ID("later"+name), noDefinition))
 		}
 		for range 200 {
-			tab.SetWall(number())
+			tab.SetWall(clockOffset(number()))
 			now, l, hash := rnd.Int64N(1000*second), limits[rnd.IntN(len(limits))], keyHash(rnd.IntN(150))
 			tab.Charge(l, hash, now, Row{N: number(), Start: number(), Per: number()}, number())
 			tab.Refund(l, hash, now, number(), Row{Start: number(), Per: number()})
@@ -214,7 +214,7 @@ func TestChargeAnything(t *testing.T) {
 			}
 		}
 
-		tab.SetWall(int64(round) * second)
+		tab.SetWall(clockOffset(int64(round) * second))
 		for name, d := range allAlgorithms(7, 13*second) {
 			learn(t, tab, ID("later"+name), d)
 		}

@@ -204,14 +204,14 @@ func TestUrgencyOfEveryAlgorithm(t *testing.T) {
 			checkInvariants(t, tab)
 		}
 
-		takenAt := tab.Mark(l, second)
+		takenAt := tab.TimeOrWindowAt(l, second)
 		tab.Take(l, testKey, second, events(8))
 		wantUrgent("8 unsent, 92 left", false)
 		tab.Charge(l, testKey, second, Row{N: 60, Start: second}, maxDebt(hour))
 		wantUrgent("8 unsent, 32 left", true)
 		tab.Take(l, testKey, second, events(1))
 		wantUrgent("1 unsent, 31 left", false)
-		tab.Hold(l, testKey, second, events(25))
+		tab.Hold(l, testKey, second, events(25)) // adds nothing unsent, because holds are replicated separately
 		wantUrgent("1 unsent, 6 left for 4 other nodes", false)
 		tab.Hold(l, testKey, second, events(3))
 		wantUrgent("1 unsent, 3 left", true)

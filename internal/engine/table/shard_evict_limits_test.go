@@ -4,6 +4,8 @@ import (
 	"testing"
 )
 
+// A limit's overflow entry is one budget for all of its keys that do not fit into the table.
+
 // A limit's share is its part of a full shard. Any limit can claim a minimum share of 1/minShareDivisor. A misfit
 // is a new key that had to evict usage or use the overflow entry. A limit floods if it has more than twice the
 // misfits of another, plus floodMargin. Usage lasts for hours under slowRate, and for seconds under fastRate.

@@ -10,7 +10,10 @@ import (
 // In these tests, a scan is a flood of one-off keys, which each make one request. A customer is a
 // key whose usage must survive the scan. The lighter of two keys is the one with less usage. A victim is
 // a key that is chosen for eviction, and a plan is an override with a rate. Limit.Displaced returns when a limit
-// last lost a key with usage, or had no room for one. shard_evict_limits_test.go explains a limit's share.
+// last lost a key with usage, or had no room for one.
+//
+// A limit's share is the part of a full shard that it may keep when another limit needs an entry; see
+// TestHolderYields. Its overflow entry is one budget for all of its keys that do not fit into the table.
 
 // tablePair is a table that serves takes, and a peer that receives its deltas.
 type tablePair struct {
@@ -145,9 +148,9 @@ func TestSnapshotOfLargerTableKeepsCustomers(t *testing.T) {
 		slices.Sort(hashes)
 		for _, hash := range hashes {
 			if isCustomer[hash] {
-				tab.Restore(quota, timeZero, &Saved{Hash: hash, Counts: [3]int64{5}})
+				tab.Restore(quota, timeZero, &Saved{Hash: hash, Counts: [3]int64{newestWindow: 5}})
 			} else {
-				tab.Restore(other, timeZero, &Saved{Hash: hash, Counts: [3]int64{1}})
+				tab.Restore(other, timeZero, &Saved{Hash: hash, Counts: [3]int64{newestWindow: 1}})
 			}
 		}
 
@@ -159,7 +162,8 @@ func TestSnapshotOfLargerTableKeepsCustomers(t *testing.T) {
 }
 
 // Config.MaxWeight counts each sliding log twice, also if it replaces a bucket, so 400 allows 200 logs. Load
-// keeps all logs of a state file, and raises the bound in steps of a quarter: to 600 for 290 logs.
+// keeps all logs of a state file, and raises the bound in steps of 100, a quarter of the configured value.
+// 290 logs weigh 580, so the bound becomes 600, which allows 300 logs.
 func TestMaxWeight(t *testing.T) {
 	for loaded, wantKeys := range map[int]int{0: 200, 200: 200, 290: 300} {
 		tab := New(Config{MaxKeys: 400, MaxWeight: 400})
@@ -255,8 +259,11 @@ func TestIdleEntryOfAnyLimitGoesFirst(t *testing.T) {
 	for kind, d := range allAlgorithms(10, second) {
 		tab := New(Config{MaxKeys: 7})
 		l, other := define(t, tab, "x", slowRate), define(t, tab, "other", d)
+
+		// An idle bucket goes even before a one-off key. An idle window or log is slow to recognize, so the
+		// search skips those of other limits once it has found a one-off key. For them, l has only customers.
 		ownUsage := int64(5)
-		if d.Kind == Bucket { // only buckets are tested for idleness once a one-off key is at hand
+		if d.Kind == Bucket {
 			ownUsage = 1
 		}
 		takeKeys(tab, l, keyRange{0, 6}, ownUsage)
@@ -294,7 +301,7 @@ func TestEvictionFollowsARedefinition(t *testing.T) {
 
 func TestUndefinedLimitYieldsAnEntry(t *testing.T) {
 	tab := New(Config{MaxKeys: 7})
-	undefined := learn(t, tab, limitID(5), Def{})
+	undefined := learn(t, tab, limitID(5), noDefinition)
 	for key := range 7 {
 		tab.Charge(undefined, keyHash(key), timeZero, Row{N: 5, Start: timeZero}, noDebt)
 	}
@@ -312,7 +319,7 @@ func TestEvictedKeyIsStillReplicated(t *testing.T) {
 			tab := New(Config{MaxKeys: 7, Record: keepDeltas})
 			l := define(t, tab, kind, d)
 			tab.Take(l, lightestKey, timeZero, events(1))
-			remote := tab.Mark(l, now)
+			remote := tab.TimeOrWindowAt(l, now)
 			remote.N = 5
 			for key := range 6 {
 				tab.Charge(l, keyHash(key), now, remote, noDebt)
@@ -338,8 +345,10 @@ func TestEvictionsStopWhenDeltasPileUp(t *testing.T) {
 	flushDeltas(tab, allDeltas)
 	takeKeys(tab, l, keyRange{10, 30}, events(1)) // one-off keys, which stay unsent
 
+	// Evictions stop when the shard has as many unsent deltas as entries. Of its 7 entries, 4 are unsent, and each
+	// eviction adds a delta. That makes 3 evictions, and the check tolerates one more.
 	if got := tab.Stats(); got.Evicted > 4 || got.Evicted == 0 || countLost(tab, l, keyRange{0, 3}, timeZero, events(5)) > 0 {
-		t.Errorf("got %+v, want a few evictions, and none of a customer", got)
+		t.Errorf("got %+v, want 1 to 4 evictions, and none of a customer", got)
 	}
 
 	evicted := tab.Stats().Evicted
@@ -365,15 +374,18 @@ func TestSearchForAVictimPassesExhaustedKeys(t *testing.T) {
 	}
 }
 
+// The search for a victim ends after oneOffSample one-off keys, or maxSample keys of any usage. It reads the shard's
+// hash index in groups of 8 cells, each with room for one key, so the test counts the groups that it has read.
 func TestSearchForAVictimIsBounded(t *testing.T) {
+	const keysPerGroup = 3 // a low estimate: the average here is about 7
 	for name, c := range map[string]struct {
 		keepDeltas bool
 		used       int64
-		maxGroups  int // of cells
+		maxGroups  int
 	}{
 		"one-off keys": {keepDeltas: false, used: 1, maxGroups: oneOffSample},
-		"customers":    {keepDeltas: false, used: 5, maxGroups: maxSample / 3},
-		"unsent keys":  {keepDeltas: true, used: 5, maxGroups: maxSample / 3},
+		"customers":    {keepDeltas: false, used: 5, maxGroups: maxSample / keysPerGroup},
+		"unsent keys":  {keepDeltas: true, used: 5, maxGroups: maxSample / keysPerGroup},
 	} {
 		tab := New(Config{MaxKeys: 1000, Record: c.keepDeltas})
 		l, s := define(t, tab, "x", slowRate), tab.shard(rawHash(0))
@@ -384,15 +396,18 @@ func TestSearchForAVictimIsBounded(t *testing.T) {
 	}
 }
 
+// The overflow entry is never evicted, even if it is the lightest. All 7 keys are exhausted, so the first new key
+// creates that entry, and the next two use it too.
 func TestOverflowEntryIsNoVictim(t *testing.T) {
 	tab, l := fullTable(t, Config{MaxKeys: 7}, events(10), tokenBucket(1, hour, 10))
 	takeKeys(tab, l, keyRange{100, 103}, events(1))
 	if got := tab.Stats(); got.Evicted != 0 || got.Overflowed != 3 {
-		t.Errorf("got %+v, want 3 overflowed", got)
+		t.Errorf("got %+v, want none evicted and 3 overflowed", got)
 	}
 }
 
-// A limit that exceeds its share loses even exhausted keys that have overrides.
+// A limit that exceeds its share loses even exhausted keys that have overrides. Here x exceeds it, because it has
+// more keys than the quota, and its usage expires sooner.
 func TestExcessYieldsExhaustedPlans(t *testing.T) {
 	tab := New(Config{MaxKeys: 20})
 	l := define(t, tab, "x", fastRate)
@@ -406,7 +421,8 @@ func TestExcessYieldsExhaustedPlans(t *testing.T) {
 	}
 }
 
-// A limit evicts its own key, even below its minimum share, if the largest limit has only exhausted keys.
+// A limit with under 1/32 of the entries, its minimum share, normally gets one from the largest limit. If that has
+// only exhausted keys, the small limit evicts its own key instead.
 func TestOwnKeyGoesIfNoLimitCanYield(t *testing.T) {
 	tab := New(Config{MaxKeys: 100})
 	quota, l := define(t, tab, "quota", slowRate), define(t, tab, "x", fastRate)

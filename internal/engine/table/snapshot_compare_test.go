@@ -8,6 +8,8 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
+// A limit's overflow entry is one budget for all of its keys that do not fit into the table.
+
 // A Difference describes the other node's usage (theirs) relative to this node's (ours). For a bucket, Saved.At
 // is the time at which it is full again.
 
@@ -66,7 +68,7 @@ func TestCompareAddsLocalDeltas(t *testing.T) {
 	for name, d := range allAlgorithms(10, hour) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		flushed := tab.Mark(l, timeZero)
+		flushed := tab.TimeOrWindowAt(l, timeZero)
 		flushed.N = 3
 		tab.Charge(l, key1, timeZero, flushed, maxDebt(hour))
 		tab.Take(l, key1, timeZero, events(2))

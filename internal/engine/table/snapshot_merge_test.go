@@ -112,7 +112,7 @@ func TestMergeGivesBackLast(t *testing.T) {
 	for name, d := range allAlgorithms(50, 1000*second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		mark := tab.Mark(l, now)
+		mark := tab.TimeOrWindowAt(l, now)
 		other := tab.Nothing(l, testKey, now)
 		for _, n := range []int64{-4, 2, 3, 4} {
 			mark.N = n
@@ -165,10 +165,10 @@ func TestMergeOfAnUnknownLimit(t *testing.T) {
 			{here: 3, there: 4, more: 1, want: 5, exact: false},
 		} {
 			donor, tab := New(Config{}), New(Config{})
-			donor.SetWall(wall)
-			tab.SetWall(wall)
-			donorLimit, l := learn(t, donor, ID("a"), Def{}), learn(t, tab, ID("a"), Def{})
-			mark := donor.Mark(define(t, donor, "of that kind", d), now)
+			donor.SetWall(clockOffset(wall))
+			tab.SetWall(clockOffset(wall))
+			donorLimit, l := learn(t, donor, ID("a"), noDefinition), learn(t, tab, ID("a"), noDefinition)
+			mark := donor.TimeOrWindowAt(define(t, donor, "of that kind", d), now)
 			deltaOf := func(n int64) Row { return Row{N: n, Start: mark.Start, Per: mark.Per} }
 			donor.Charge(donorLimit, testKey, now, deltaOf(c.there), noDebt)
 			tab.Charge(l, testKey, now, deltaOf(c.here), noDebt)

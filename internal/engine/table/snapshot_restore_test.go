@@ -10,6 +10,8 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
+// A limit's overflow entry is one budget for all of its keys that do not fit into the table.
+
 // In a Saved, At is the time at which a bucket is full again, or the start of the newest window. Counts holds the
 // events of each window, newest first.
 
@@ -46,7 +48,7 @@ func TestDumpAndRestore(t *testing.T) {
 	}
 	unlimited := define(t, tab, "unlimited", Def{Kind: Unlimited})
 	tab.Take(unlimited, key1, now, events(1))
-	tab.Charge(learn(t, tab, limitID(9), Def{}), key1, now, Row{N: 5, Start: now}, noDebt)
+	tab.Charge(learn(t, tab, limitID(9), noDefinition), key1, now, Row{N: 5, Start: now}, noDebt)
 	tab.Drain(allDeltas, discardDelta)
 
 	all := dumpByKey(tab, now)
@@ -84,7 +86,7 @@ func TestDumpConverts(t *testing.T) {
 	l := define(t, tab, "x", tokenBucket(10, 10*second, 10))
 	tab.Take(l, testKey, 105*second, events(6))
 	define(t, tab, "x", fixed(10, 10*second))
-	want := Saved{Hash: testKey, At: 100 * second, Counts: [3]int64{6}}
+	want := Saved{Hash: testKey, At: 100 * second, Counts: [3]int64{newestWindow: 6}}
 	if got := dumpByKey(tab, 105*second)[limitKey{l, testKey}]; !reflect.DeepEqual(got, want) {
 		t.Errorf("saved %+v, want %+v", got, want)
 	}
@@ -103,15 +105,15 @@ func TestRestoreMergesByMaximum(t *testing.T) {
 		{kind: "bucket", saved: Saved{At: 108 * second}, left: 10 - 4},
 		{kind: "bucket", saved: Saved{At: 112 * second}, left: 10 - 7},
 		{kind: "bucket", saved: Saved{At: 104 * second}, left: 10 - 4},
-		{kind: "fixed", saved: Saved{At: 100 * second, Counts: [3]int64{3}}, left: 10 - 4},
-		{kind: "fixed", saved: Saved{At: 100 * second, Counts: [3]int64{7, 9, 9}}, left: 10 - 7},
-		{kind: "fixed", saved: Saved{At: 90 * second, Counts: [3]int64{7}}, left: 10 - 4},
-		{kind: "fixed", saved: Saved{At: 110 * second, Counts: [3]int64{1, 7}}, left: 10 - 7},
-		{kind: "fixed", saved: Saved{At: 110 * second, Counts: [3]int64{1, 2}}, left: 10 - 4},
-		{kind: "fixed", saved: Saved{At: 107 * second, Counts: [3]int64{7}}, left: 10 - 7}, // other window boundaries
-		{kind: "sliding", saved: Saved{At: 90 * second, Counts: [3]int64{6}}, left: 10 - 7},
-		{kind: "sliding", saved: Saved{At: 100 * second, Counts: [3]int64{5, 6}}, left: 10 - 8},
-		{kind: "sliding", saved: Saved{At: 110 * second, Counts: [3]int64{0, 5, 6}}, left: 10 - 8},
+		{kind: "fixed", saved: Saved{At: 100 * second, Counts: [3]int64{newestWindow: 3}}, left: 10 - 4},
+		{kind: "fixed", saved: Saved{At: 100 * second, Counts: [3]int64{newestWindow: 7, oneBefore: 9, twoBefore: 9}}, left: 10 - 7},
+		{kind: "fixed", saved: Saved{At: 90 * second, Counts: [3]int64{newestWindow: 7}}, left: 10 - 4},
+		{kind: "fixed", saved: Saved{At: 110 * second, Counts: [3]int64{newestWindow: 1, oneBefore: 7}}, left: 10 - 7},
+		{kind: "fixed", saved: Saved{At: 110 * second, Counts: [3]int64{newestWindow: 1, oneBefore: 2}}, left: 10 - 4},
+		{kind: "fixed", saved: Saved{At: 107 * second, Counts: [3]int64{newestWindow: 7}}, left: 10 - 7}, // other window boundaries
+		{kind: "sliding", saved: Saved{At: 90 * second, Counts: [3]int64{newestWindow: 6}}, left: 10 - 7},
+		{kind: "sliding", saved: Saved{At: 100 * second, Counts: [3]int64{newestWindow: 5, oneBefore: 6}}, left: 10 - 8},
+		{kind: "sliding", saved: Saved{At: 110 * second, Counts: [3]int64{newestWindow: 0, oneBefore: 5, twoBefore: 6}}, left: 10 - 8},
 		{kind: "log", saved: Saved{Log: window.Log{{At: 100 * second, N: 3}}}, left: 10 - 4},
 		{kind: "log", saved: Saved{Log: window.Log{{At: 100 * second, N: 3}, {At: 101 * second, N: 4}}}, left: 10 - 7},
 		{kind: "log", saved: Saved{Log: window.Log{{At: 90 * second, N: 9}}}, left: 10 - 4},
@@ -149,7 +151,7 @@ func TestRestoreOfARecentlyRefilledBucket(t *testing.T) {
 // A refund that arrived before its take survives a restore, so that it still cancels the take.
 func TestRestoreKeepsANegativeCount(t *testing.T) {
 	const now = 1005 * second
-	saved := Saved{Hash: testKey, At: 1000 * second, Counts: [3]int64{-4, 3}}
+	saved := Saved{Hash: testKey, At: 1000 * second, Counts: [3]int64{newestWindow: -4, oneBefore: 3}}
 	for name, d := range map[string]Def{"fixed": fixed(50, 1000*second), "sliding": sliding(50, 1000*second)} {
 		tab := New(Config{})
 		l := define(t, tab, name, d)
@@ -174,7 +176,7 @@ func TestRestoreIntoAKeyThatIsAWindowAhead(t *testing.T) {
 	l := define(t, tab, "x", sliding(10, 10*second))
 	tab.Take(l, testKey, 105*second, events(1))
 	tab.Charge(l, testKey, 105*second, Row{N: 2, Start: 110 * second, Per: 10 * second}, noDebt)
-	tab.Restore(l, 105*second, &Saved{Hash: testKey, At: 100 * second, Counts: [3]int64{3, 4}})
+	tab.Restore(l, 105*second, &Saved{Hash: testKey, At: 100 * second, Counts: [3]int64{newestWindow: 3, oneBefore: 4}})
 	if got := tab.remaining(l, testKey, 105*second); got != 5 {
 		t.Errorf("%d remain, want 10 − 3 − 4/2", got)
 	}
@@ -198,7 +200,7 @@ func TestRestoreAnything(t *testing.T) {
 		return int64(rnd.Uint64())
 	}
 	tab := New(Config{Record: keepDeltas, MaxKeys: 100})
-	limits := []*Limit{learn(t, tab, limitID(5), Def{}), define(t, tab, "none", Def{Kind: Blocked})}
+	limits := []*Limit{learn(t, tab, limitID(5), noDefinition), define(t, tab, "none", Def{Kind: Blocked})}
 	for name, d := range allAlgorithms(7, 13*second) {
 		limits = append(limits, define(t, tab, name, d))
 	}

@@ -23,8 +23,8 @@ func TestCutAndMerge(t *testing.T) {
 		for name, d := range allAlgorithms(50, 1000*second) {
 			joinerLimits[define(t, donor, name, d)] = define(t, joiner, name, d)
 		}
-		unknown := learn(t, donor, limitID(9), Def{})
-		joinerLimits[unknown] = learn(t, joiner, limitID(9), Def{})
+		unknown := learn(t, donor, limitID(9), noDefinition)
+		joinerLimits[unknown] = learn(t, joiner, limitID(9), noDefinition)
 		for _, hash := range hashes {
 			donor.Charge(unknown, hash, now, Row{N: 5, Start: now}, noDebt)
 		}
@@ -146,7 +146,7 @@ func TestCutFlushesSpilledDeltas(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "a", allAlgorithms(50, 1000*second)["log"])
-	mark := tab.Mark(l, now)
+	mark := tab.TimeOrWindowAt(l, now)
 	tab.Take(l, testKey, now, events(3))
 	tab.Drain(allDeltas, discardDelta)
 	tab.Refund(l, testKey, now+1, events(3), mark)
@@ -240,7 +240,7 @@ func TestMergeOfNothing(t *testing.T) {
 
 	// Exact, under a limit that is not defined yet.
 	tab := New(Config{})
-	undefined := learn(t, tab, limitID(9), Def{})
+	undefined := learn(t, tab, limitID(9), noDefinition)
 	tab.Charge(undefined, testKey, now, Row{N: 5, Start: now}, noDebt)
 	other := tab.Nothing(undefined, testKey, now)
 	other.Exact = true

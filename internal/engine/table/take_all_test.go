@@ -10,6 +10,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// A limit's overflow entry is one budget for all of its keys that do not fit into the table.
+
 // If the second of two limits denies a request, the first consumes and replicates nothing.
 func TestDeniedTakeAllConsumesNothing(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
@@ -141,7 +143,7 @@ func TestTakeAll(t *testing.T) {
 			tab := New(Config{Record: keepDeltas})
 			limits := []*Limit{
 				define(t, tab, "a", tokenBucket(1, second, 10)), define(t, tab, "b", tokenBucket(1, second, 5)),
-				define(t, tab, "c", Def{Kind: Unlimited}), define(t, tab, "d", Def{Kind: Blocked}), learn(t, tab, limitID(5), Def{}),
+				define(t, tab, "c", Def{Kind: Unlimited}), define(t, tab, "d", Def{Kind: Blocked}), learn(t, tab, limitID(5), noDefinition),
 			}
 			asks := make([]Ask, len(c.asks))
 			for i, a := range c.asks {

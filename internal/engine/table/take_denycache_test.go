@@ -339,7 +339,7 @@ func TestDenyCacheAgainstLockedPath(t *testing.T) {
 			apply := func(l *Limit) any {
 				switch tab := l.table; op {
 				case 0, 1: // a peer's delta or refund, in this window or a neighboring one
-					r := tab.Mark(l, now)
+					r := tab.TimeOrWindowAt(l, now)
 					r.N, r.Start = 5-n, r.Start+shift%2*r.Per
 					tab.Charge(l, hash, now, r, maxDebt(day))
 				case 2:
@@ -353,7 +353,7 @@ func TestDenyCacheAgainstLockedPath(t *testing.T) {
 				case 6, 7, 8:
 					define(t, tab, "x", base)
 				case 9, 10, 11, 12:
-					tab.SetWall(shift)
+					tab.SetWall(clockOffset(shift))
 				case 13:
 					tab.StepWall(now, shift)
 				case 14:
@@ -421,9 +421,9 @@ func TestDenyCacheAfterDeniedRoll(t *testing.T) {
 	for range 2 * denyStreak {
 		tab.Take(l, testKey, timeZero, events(10))
 	}
-	tab.SetWall(3 * hour)
+	tab.SetWall(clockOffset(3 * hour))
 	tab.Take(l, testKey, timeZero, events(11))
-	tab.SetWall(0)
+	tab.SetWall(clockOffset(0))
 	if got, want := tab.Take(l, testKey, timeZero, events(11)), tab.Peek(l, testKey, timeZero, events(11)); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

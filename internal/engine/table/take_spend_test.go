@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// A limit's overflow entry is one budget for all of its keys that do not fit into the table.
+
 // A mark is a Row that holds the time or window in which a take counted, so that a refund or delta can name
 // it.
 
@@ -31,7 +33,7 @@ func TestSpendIsNeverDenied(t *testing.T) {
 			if got := l.Exceeded(); got != 3 {
 				t.Errorf("exceeded by %d, want 3", got)
 			}
-			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{tab.Mark(l, now): 13}) {
+			if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, eventsByTime{tab.TimeOrWindowAt(l, now): 13}) {
 				t.Errorf("flushed %v, want 13 events", got)
 			}
 
@@ -93,7 +95,7 @@ func TestSpendAndRefund(t *testing.T) {
 	for name, d := range allAlgorithms(10, 10*second) {
 		tab := New(Config{Record: keepDeltas})
 		l := define(t, tab, name, d)
-		mark := tab.Mark(l, 100*second)
+		mark := tab.TimeOrWindowAt(l, 100*second)
 		tab.Spend(l, testKey, 100*second, events(15), replicated)
 		if got := tab.Refund(l, testKey, 100*second, events(6), mark); got != 6 {
 			t.Errorf("%s: refunded %d, want 6", name, got)

@@ -185,7 +185,7 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 		}
 	}
 	fixedWindow, log := define(t, tab, "fix", fixed(1e6, hour)), define(t, tab, "log", slidingLog(1, hour))
-	mark := tab.Mark(fixedWindow, timeZero)
+	mark := tab.TimeOrWindowAt(fixedWindow, timeZero)
 	tab.Ban(l, l.Hash("banned"), timeZero, endsAt(hour))
 
 	for name, f := range map[string]func(){

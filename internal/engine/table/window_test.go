@@ -106,9 +106,9 @@ func TestNoEntryWithoutUsage(t *testing.T) {
 		tab.Peek(l, rawHash(3), timeZero, events(1))
 		tab.Hold(l, rawHash(4), timeZero, events(6))
 		tab.Hold(l, rawHash(5), timeZero, events(-1))
-		tab.Borrow(l, rawHash(6), timeZero, events(6))
+		tab.Borrow(l, rawHash(6), timeZero, events(6)) // a take that may go into debt, but not for more than the burst
 
-		if got := tab.Refund(l, rawHash(7), timeZero, events(1), tab.Mark(l, timeZero)); got != 0 {
+		if got := tab.Refund(l, rawHash(7), timeZero, events(1), tab.TimeOrWindowAt(l, timeZero)); got != 0 {
 			t.Errorf("%s: refunded %d events of an unused key, want 0", name, got)
 		}
 		if got := tab.Reset(l, rawHash(8), timeZero); got != 0 {
@@ -137,21 +137,27 @@ func TestResetOfAFractionIsReplicated(t *testing.T) {
 	if got := tab.Reset(l, testKey, 11*second); got != 0 {
 		t.Errorf("reset %d events, want 0", got)
 	}
-	want := map[Row]int64{{Per: 10 * second}: -1}
+	previousWindow := Row{Start: 0, Per: 10 * second}
+	want := eventsByTime{previousWindow: -1}
 	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("sent %v, want %v", got, want)
 	}
 }
 
+// Windows begin at multiples of their length in cluster time. Here that is 7 s into a window at the caller's
+// time 0, so the next window begins at the caller's 3 s.
 func TestWindowsAlignToClusterTime(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", fixed(3, 10*second))
-	tab.SetWall(1000*hour + 7*second)
+	tab.SetWall(clockOffset(1000*hour + 7*second))
+	firstWindow := Row{Start: 1000 * hour, Per: 10 * second}
+	nextWindow := Row{Start: 1000*hour + 10*second, Per: 10 * second}
+
 	if got, want := tab.Wall(5), 1000*hour+7*second+5; got != want {
 		t.Errorf("Wall(5) = %d, want %d", got, want)
 	}
-	if got, want := tab.Mark(l, 2*second), (Row{Start: 1000 * hour, Per: 10 * second}); got != want {
-		t.Errorf("Mark = %v, want %v", got, want)
+	if got, want := tab.TimeOrWindowAt(l, 2*second), firstWindow; got != want {
+		t.Errorf("the window at 2 s is %v, want %v", got, want)
 	}
 	if got := tab.Take(l, testKey, 2*second, events(3)); got.ResetAfter != second {
 		t.Errorf("got %+v, want one second left of the window", got)
@@ -160,15 +166,15 @@ func TestWindowsAlignToClusterTime(t *testing.T) {
 		t.Errorf("in the next window: got %+v, want OK", got)
 	}
 
-	want := map[Row]int64{{Start: 1000 * hour, Per: 10 * second}: 3, {Start: 1000*hour + 10*second, Per: 10 * second}: 3}
+	want := eventsByTime{firstWindow: 3, nextWindow: 3}
 	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("flushed %v, want %v", got, want)
 	}
 
 	// Extreme times cause no panic, and leave the table consistent.
-	tab.SetWall(math.MaxInt64)
+	tab.SetWall(clockOffset(math.MaxInt64))
 	tab.Take(l, testKey, math.MaxInt64, events(1))
-	tab.SetWall(math.MinInt64)
+	tab.SetWall(clockOffset(math.MinInt64))
 	tab.Charge(l, testKey, math.MinInt64, Row{N: 1, Per: second}, noDebt)
 	tab.Charge(l, testKey, timeZero, Row{N: 1, Start: math.MinInt64, Per: math.MaxInt64}, noDebt)
 	tab.Charge(l, testKey, timeZero, Row{N: 1, Start: math.MaxInt64}, noDebt)
@@ -180,22 +186,22 @@ func TestWindowsAlignToClusterTime(t *testing.T) {
 func TestClusterTimeStepsBack(t *testing.T) {
 	for name, d := range map[string]Def{"fixed": fixed(10, minute), "sliding": sliding(10, minute)} {
 		tab := New(Config{Record: keepDeltas})
-		tab.SetWall(100 * hour)
+		tab.SetWall(clockOffset(100 * hour))
 		l := define(t, tab, name, d)
 		tab.Take(l, testKey, timeZero, events(10))
-		tab.SetWall(92 * hour)
+		tab.SetWall(clockOffset(92 * hour))
 
 		if got := tab.Take(l, testKey, timeZero, events(1)); got.OK {
 			t.Errorf("%s: after the clock went back: got %+v, want a denial", name, got)
 		}
-		if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, map[Row]int64{{Start: 92 * hour, Per: minute}: 10}) {
+		if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, eventsByTime{{Start: 92 * hour, Per: minute}: 10}) {
 			t.Errorf("%s: flushed %v, want 10 events of the window at 92 h", name, got)
 		}
 		if got := tab.Take(l, testKey, 2*minute, events(1)); !got.OK {
 			t.Errorf("%s: two windows later: got %+v, want OK", name, got)
 		}
 
-		tab.SetWall(92*hour + 11*second) // forward, in the same window
+		tab.SetWall(clockOffset(92*hour + 11*second)) // forward, in the same window
 		if got := tab.Peek(l, testKey, 2*minute, events(0)); got.Remaining != 9 {
 			t.Errorf("%s: %d remain after a step forward, want 9", name, got.Remaining)
 		}
@@ -207,7 +213,7 @@ func TestDeltaIsFlushedOnceInItsOwnWindow(t *testing.T) {
 	tab := New(Config{Record: keepDeltas})
 	l := define(t, tab, "x", sliding(100, 10*second))
 	windowAt := func(startSecond int64) Row { return Row{Start: startSecond * second, Per: 10 * second} }
-	wantFlushed := func(what string, want map[Row]int64) {
+	wantFlushed := func(what string, want eventsByTime) {
 		t.Helper()
 		got := flushByKey(tab)[limitKey{l, testKey}]
 		if !maps.Equal(got, want) {
@@ -218,17 +224,17 @@ func TestDeltaIsFlushedOnceInItsOwnWindow(t *testing.T) {
 
 	tab.Take(l, testKey, 5*second, events(3))
 	tab.Take(l, testKey, 12*second, events(4))
-	wantFlushed("two windows", map[Row]int64{windowAt(0): 3, windowAt(10): 4})
+	wantFlushed("two windows", eventsByTime{windowAt(0): 3, windowAt(10): 4})
 	wantFlushed("again", nil)
 
 	tab.Take(l, testKey, 25*second, events(5))
 	tab.Charge(l, testKey, 29*second, Row{N: 2, Start: 30 * second, Per: 10 * second}, noDebt) // a peer is a little ahead
 	tab.Take(l, testKey, 29*second, events(1))
-	wantFlushed("one ahead", map[Row]int64{windowAt(20): 5 + 1})
+	wantFlushed("one ahead", eventsByTime{windowAt(20): 5 + 1})
 
 	tab.Take(l, testKey, 29*second, events(1))
 	tab.Take(l, testKey, 30*second, events(2))
-	wantFlushed("caught up", map[Row]int64{windowAt(20): 1, windowAt(30): 2})
+	wantFlushed("caught up", eventsByTime{windowAt(20): 1, windowAt(30): 2})
 	if got := tab.remaining(l, testKey, 30*second); got != 100-4-7 { // 4 in this window, and 7 in the previous one
 		t.Errorf("%d remain, want %d", got, 100-4-7)
 	}
@@ -238,7 +244,7 @@ func TestDeltaIsFlushedOnceInItsOwnWindow(t *testing.T) {
 	if got := tab.Refund(l, testKey, 39*second, events(9), windowAt(20)); got != 7 {
 		t.Errorf("refunded %d of the window before, want 7", got)
 	}
-	wantFlushed("behind", map[Row]int64{windowAt(20): -7})
+	wantFlushed("behind", eventsByTime{windowAt(20): -7})
 }
 
 // Within a fixed window and without refunds, Remaining only falls, and stays between 0 and the
@@ -273,7 +279,7 @@ func TestDeltasTwoWindowsOldAreDropped(t *testing.T) {
 	for i := range int64(5) {
 		tab.Take(l, testKey, i*ms, events(2))
 	}
-	want := map[Row]int64{{Start: 3 * ms, Per: ms}: 2, {Start: 4 * ms, Per: ms}: 2}
+	want := eventsByTime{{Start: 3 * ms, Per: ms}: 2, {Start: 4 * ms, Per: ms}: 2}
 	if got := flushByKey(tab)[limitKey{l, testKey}]; !maps.Equal(got, want) {
 		t.Errorf("flushed %v, want %v", got, want)
 	}
