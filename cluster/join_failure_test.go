@@ -117,7 +117,7 @@ func TestPeerThatStopsBeforeItsPreambleCausesNoWarning(t *testing.T) {
 	})
 }
 
-// A seed that does not resolve or respond causes a warning only after staleTime (50 s). If it resolves and
+// A seed that does not resolve or respond causes a warning after staleTime (50 s). If it resolves and
 // the node has had a peer, that takes replaceTime (5 min).
 func TestSilentSeedIsAWarningOnlyIfItLasts(t *testing.T) {
 	for name, tt := range map[string]struct {

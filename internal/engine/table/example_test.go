@@ -73,7 +73,7 @@ func ExampleTable_Refund() {
 	t := table.New(table.Config{Record: true})
 	t.SetWall(1_700_000_000 * second) // cluster time when now is 0
 	l, _ := t.Define("api", table.Def{Kind: table.Window, Window: window.NewFixed(10, minute), Shared: true})
-	mark := t.TimeOrWindowAt(l, timeZero)
+	mark := l.MarkFor(l.Hash("ann"), timeZero)
 	t.Take(l, l.Hash("ann"), timeZero, 3)
 	fmt.Println(t.Refund(l, l.Hash("ann"), second, 2, mark), t.Peek(l, l.Hash("ann"), second, 0).Remaining)
 	t.Drain(allDeltas, func(_ *table.Limit, _ uint64, r table.Row) {
