@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
@@ -59,7 +61,17 @@ func TestWatchingCopiesNoRecords(t *testing.T) {
 			}
 			r.Sync()
 		}
-		scrape := metrics.Handler(node, nil)
+
+		// The scrape runs only Stint's collector. Prometheus's process collector and text encoder use pooled buffers,
+		// which the race detector drops at random, so their allocations vary by more than this test looks for.
+		registry := prometheus.NewPedanticRegistry()
+		registry.MustRegister(metrics.New(node, nil))
+		scrape := func() {
+			if families, err := registry.Gather(); err != nil || len(families) == 0 {
+				r.Fatalf("got %d metrics and error %v, want some and no error", len(families), err)
+			}
+		}
+
 		watchers := []struct {
 			name           string
 			watch          func()
@@ -67,7 +79,7 @@ func TestWatchingCopiesNoRecords(t *testing.T) {
 		}{
 			{name: "Stats", watch: func() { node.Stats() }},
 			{name: "Problems", watch: func() { node.Problems() }},
-			{name: "scrape", watch: func() { get(scrape, "/") }},
+			{name: "scrape", watch: scrape},
 			{name: "page", watch: func() { get(page, "/v1/top"); get(page, "/v1/problems"); get(page, "/v1/stats") }},
 			{name: "page's bans", watch: func() { get(page, "/v1/bans?n=20&hide_keys=true") }, perKey: 8}, // a pointer
 		}
