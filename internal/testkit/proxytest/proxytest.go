@@ -1,9 +1,11 @@
-// Package proxytest starts nginx, Caddy and Traefik for tests. Each process has its
+// Package proxytest starts nginx, Caddy, Traefik and oauth2-proxy for tests. Each process has its
 // own configuration and loopback address, and stops when the test ends.
 package proxytest
 
 import (
 	"bytes"
+	"crypto/sha1"
+	"encoding/base64"
 	"fmt"
 	"net"
 	"net/http"
@@ -94,6 +96,24 @@ func Traefik(t testing.TB, dynamic string, flags ...string) string {
 		return resp.StatusCode == http.StatusOK
 	})
 	return "http://" + addr
+}
+
+// OAuth2Proxy starts oauth2-proxy as the login server of another proxy, and returns its address.
+// Its only account is user, whose password is in a file, so it never contacts an identity provider.
+func OAuth2Proxy(t testing.TB, user, password string) string {
+	t.Helper()
+	program := testkit.CondaProgram(t, "oauth2-proxy")
+	addr := testkit.FreeAddr(t)
+	digest := sha1.Sum([]byte(password))
+	users := writeFile(t, t.TempDir(), "users", user+":{SHA}"+base64.StdEncoding.EncodeToString(digest[:])+"\n")
+	provider := "http://" + addr + "/unused"
+	start(t, addr, exec.CommandContext(t.Context(), program,
+		"--http-address="+addr, "--htpasswd-file="+users, "--reverse-proxy", "--set-xauthrequest", "--upstream=static://202",
+		"--cookie-secret=0123456789abcdef", "--cookie-secure=false", "--email-domain=*",
+		// It does not start without a provider.
+		"--provider=keycloak", "--client-id=unused", "--client-secret=unused",
+		"--login-url="+provider, "--redeem-url="+provider, "--validate-url="+provider))
+	return addr
 }
 
 // Have calls [testkit.RequireProgram], which skips or fails the test if program is unavailable.
