@@ -3,6 +3,10 @@
 #   nomad var put nomad/jobs/api stint_keys=@stint.keys
 #   nomad job run -var command=/opt/api/v1/service api.nomad.hcl
 # The clients need the raw_exec driver, and must resolve *.consul through Consul's DNS.
+#
+# If your service is already deployed, those commands would replace its job and the other items of its variable.
+# Add stint_keys to those items. To your job, add only the port gossip, the service api-peers, the STINT_ variables,
+# the template, the canary and the deadlines, shutdown_delay and kill_timeout.
 
 variable "command" {
   description = "The path of the service's binary on the clients"

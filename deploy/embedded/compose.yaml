@@ -7,6 +7,9 @@
 # The directory keeps it from the other users of the host.
 #
 # Deploy with the last command. Do not run "docker compose down" first: it loses the counts.
+#
+# If you already have a Compose file and a Dockerfile, keep them. Add only the STINT_ variables, the secret, the volume
+# and stop_grace_period. Your image needs a directory /var/lib/stint that its user owns, as in the Dockerfile here.
 services:
   api:
     # This builds examples/service. For your own service, write "build: ." or set MAIN to its directory.
