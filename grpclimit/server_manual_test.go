@@ -21,7 +21,7 @@ import (
 )
 
 // serverRecipe passes the server of "Limit a server" in docs/reference/grpc.md to use.
-func serverRecipe(node *stint.Node, use func(*grpc.Server)) error {
+func serverRecipe(node *stint.Node, use func(*grpc.Server), options ...grpc.ServerOption) error {
 	limit, err := grpclimit.New(node, grpclimit.Options{Skip: grpclimit.IsHealthCheck, Rules: []grpclimit.Rule{
 		{Limit: stint.PerMinute(100).WithName("calls"), Key: grpclimit.Metadata("x-api-key").Hashed()},
 		{Limit: stint.PerSecond(50).WithName("messages"), PerMessage: true},
@@ -29,7 +29,8 @@ func serverRecipe(node *stint.Node, use func(*grpc.Server)) error {
 	if err != nil {
 		return err
 	}
-	server := grpc.NewServer(grpc.ChainUnaryInterceptor(limit.Unary), grpc.ChainStreamInterceptor(limit.Stream))
+	options = append(options, grpc.ChainUnaryInterceptor(limit.Unary), grpc.ChainStreamInterceptor(limit.Stream))
+	server := grpc.NewServer(options...)
 
 	use(server)
 	return nil
@@ -44,12 +45,18 @@ func TestManualServerLimitsCallsAndMessages(t *testing.T) {
 			}
 			return stream.SendMsg(new(emptypb.Empty))
 		}
+		authenticate := func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+			if len(metadata.ValueFromIncomingContext(stream.Context(), "x-api-key")) == 0 {
+				return status.Error(codes.Unauthenticated, "no API key")
+			}
+			return next(server, stream)
+		}
 		err := serverRecipe(stinttest.Node(t), func(server *grpc.Server) {
 			call := grpc.StreamDesc{StreamName: "Call", Handler: echo, ClientStreams: true, ServerStreams: true}
 			server.RegisterService(&grpc.ServiceDesc{ServiceName: "test.Shop", Streams: []grpc.StreamDesc{call}}, nil)
 			go server.Serve(listener)
 			t.Cleanup(server.Stop)
-		})
+		}, grpc.ChainStreamInterceptor(authenticate))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,5 +86,11 @@ func TestManualServerLimitsCallsAndMessages(t *testing.T) {
 		time.Sleep(time.Second)
 		expect("acme", 10, 1) // the API key has regained one call
 		expect("globex", 10, 10)
+
+		// The server keeps its own interceptor.
+		err = conn.Invoke(t.Context(), "/test.Shop/Call", new(emptypb.Empty), new(emptypb.Empty))
+		if status.Code(err) != codes.Unauthenticated {
+			t.Errorf("without an API key: got %v, want UNAUTHENTICATED", err)
+		}
 	})
 }

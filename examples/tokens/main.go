@@ -55,7 +55,7 @@ func run() error {
 		return err
 	}
 	defer node.Stop()
-	api.transport = providerTransport(node)
+	api.transport = providerTransport(node, http.DefaultTransport)
 
 	failed := make(chan error, 2)
 	if addr := os.Getenv("INTERNAL_ADDR"); addr != "" {

@@ -65,8 +65,7 @@ func withService(t *testing.T, upstream http.HandlerFunc, test func(*service)) {
 		s := &service{Rig: r, customer: customer{id: "acme", plan: free, billingDay: 17}}
 		_, base := serve(r, upstream)
 		for _, node := range r.Cluster(3) {
-			transport := providerTransport(node)
-			transport.Base = base
+			transport := providerTransport(node, base)
 			s.gateways = append(s.gateways, gateway(node, s, provider{url: "http://provider.test", transport: transport}))
 		}
 		r.Sync()
