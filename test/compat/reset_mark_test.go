@@ -58,7 +58,7 @@ func markReset(t *testing.T, node *stint.Node, mode string) {
 	t.Helper()
 	time.Sleep(releasedResetAfter)
 	c := newCustomer(t, node, "reset", mode)
-	c.request(lowPlan, 1)
+	c.request(lowPlan, lowPlan+1) // too large to count: a refund would reveal the reset without the mark
 	_, err := c.limiter.Reset(t.Context(), customerKey)
 	check(t, err)
 }
