@@ -37,7 +37,7 @@ const (
 
 	traefikLogin   = `    login: {forwardAuth: {address: "http://LOGIN/oauth2/auth", authResponseHeaders: [X-Auth-Request-User]}}` + "\n"
 	traefikRouters = `  routers:
-    site: {rule: 'Host("127.0.0.1")', middlewares: [stint@file, login], service: site}
+    site: {rule: 'Host("127.0.0.1")', middlewares: [login, stint@file], service: site}
     signin: {rule: 'Host("127.0.0.1") && PathPrefix("/oauth2/")', service: signin}
 `
 	traefikServices = `  services:
@@ -95,10 +95,10 @@ func TestRecipeKeepsRealLogin(t *testing.T) {
 		"traefik": {
 			start: func(t *testing.T, daemon, _ string, fill func(string) string) (without, with string) {
 				site := fill(traefikLogin + traefikRouters + traefikServices)
-				without = proxytest.Traefik(t, "http:\n  middlewares:\n"+strings.ReplaceAll(site, "stint@file, ", ""))
+				without = proxytest.Traefik(t, "http:\n  middlewares:\n"+strings.ReplaceAll(site, ", stint@file", ""))
 				return without, proxytest.Traefik(t, traefikWithoutBalancer(t, daemon)+site)
 			},
-			anonymous: counted(401, "GET /orders", "X-Auth-Request-User: ann"), down: 500,
+			anonymous: uncounted(401, "GET /orders", "X-Auth-Request-User: ann"), down: 401,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -153,13 +153,13 @@ func TestReleasedRecipesBypassLogin(t *testing.T) {
 		wantBypass(t, releasedCaddy(t, daemon, app, "\n}\n", fill(caddyLogin)), "127.0.0.1")
 		command := regexp.MustCompile("`(grep .*) Caddyfile`").FindStringSubmatch(fileWith(t, "../../docs/reference/upgrading.md"))[1]
 		released := fileWith(t, "testdata/released/Caddyfile")
-		if alone, both := grepLines(t, command, released), grepLines(t, command, released+caddyLogin); alone != 1 || both != 2 {
-			t.Errorf("the check prints %d lines without the login and %d with it, want 1 and 2", alone, both)
+		if alone, both := grepLines(t, command, released), grepLines(t, command, released+caddyLogin); alone != 2 || both <= 2 {
+			t.Errorf("the check prints %d lines without the login and %d with it, want 2 and more", alone, both)
 		}
 	})
 	t.Run("traefik", func(t *testing.T) {
 		_, daemon, app, fill := loginBackends(t)
-		routers := strings.ReplaceAll(traefikRouters, "stint@file, ", "")
+		routers := strings.ReplaceAll(traefikRouters, ", stint@file", "")
 		url := releasedTraefik(t, daemon, app, "  routers:\n", routers, "  middlewares:\n", fill("  middlewares:\n"+traefikLogin), "  services:\n", fill(traefikServices))
 		wantBypass(t, url, "unknown.example")
 	})
