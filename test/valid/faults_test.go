@@ -13,17 +13,20 @@ type fault struct {
 	name string
 	run  func(f *fleet)
 
-	// What the fault does, for the bound on abusive callers.
+	// What the fault does, for the bounds.
 	splits     bool          // the first replica cannot reach the others
 	failsRedis bool          // for at least one replica
 	losesData  bool          // in Redis
-	delay      time.Duration // of gossip
+	delay      time.Duration // of the first replica's messages
 }
 
 // onlyRedis reports whether the fault leaves the replicas and their gossip alone.
 func (f fault) onlyRedis() bool { return strings.HasPrefix(f.name, "redis") }
 
-const slowLink = 40 * time.Millisecond // the round trip exceeds the timeout for Redis
+const (
+	slowLink    = 40 * time.Millisecond // the round trip exceeds the timeout for Redis
+	laggingLink = 15 * time.Millisecond // it exceeds only a short deadline
+)
 
 var faults = []fault{
 	{name: "none", run: func(f *fleet) { f.wait() }},
@@ -53,15 +56,15 @@ var faults = []fault{
 		f.partition()
 		f.route(f.replicas[0], true)
 	}},
-	{name: "slow", delay: slowLink, failsRedis: true, run: func(f *fleet) {
-		f.delay(slowLink)
-		f.wait()
-		f.delay(0)
-	}},
+	{name: "slow", delay: slowLink, failsRedis: true, run: (*fleet).slowDown},
+	{name: "lag", delay: laggingLink, failsRedis: true, run: (*fleet).slowDown},
 	{name: "partition", splits: true, run: (*fleet).partition},
 	{name: "restart", run: func(f *fleet) {
 		for _, r := range f.replicas {
 			f.stop(r)
+			if r.index == 0 { // its state file is the oldest
+				f.copied = time.Now()
+			}
 		}
 		f.wait()
 		for range 3 {
@@ -104,6 +107,12 @@ func (f *fleet) partition() {
 	f.Net.Heal()
 }
 
+func (f *fleet) slowDown() {
+	f.delay(f.fault.delay)
+	f.wait()
+	f.delay(0)
+}
+
 // delay slows all traffic of the first replica.
 func (f *fleet) delay(d time.Duration) {
 	f.replicas[0].link.delay.Store(int64(d))
@@ -130,5 +139,6 @@ func (f *fleet) pause(replicas []*replica) {
 
 // snapshot copies the keys of Redis to database 1.
 func (f *fleet) snapshot() {
+	f.copied = time.Now()
 	must(f.redis.Do("EVAL", "for _, k in ipairs(redis.call('KEYS', '*')) do redis.call('COPY', k, k, 'DB', 1) end", "0"))
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -28,9 +29,11 @@ type fleet struct {
 	limits   []stint.Limit // which each replica defines at its start
 	replicas []*replica    // all that have started
 	promised atomic.Int64  // the events per period that callers may count on
+	copied   time.Time     // see run
 
 	mu      sync.Mutex
 	serving []*replica
+	held    []heldCall
 }
 
 type replica struct {
@@ -47,6 +50,11 @@ type replica struct {
 func (f *fleet) start(events int64) {
 	i := len(f.replicas)
 	r := &replica{index: i, link: link{redis: f.redis}, limiters: map[string]*stint.Limiter{}}
+	r.link.onHold = func(keys []string) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.held = append(f.held, heldCall{i, strings.Join(keys, " "), time.Now()})
+	}
 	cfg := stint.Config{MaxKeys: nodetest.MaxKeys}
 	if f.mode.gossip {
 		cfg = f.Config(i)
@@ -101,13 +109,21 @@ func (f *fleet) send(turn int, request func(*replica)) {
 	}
 }
 
+// A heldCall is a script that a replica has sent to a paused Redis.
+type heldCall struct {
+	replica int
+	keys    string
+	sent    time.Time
+}
+
 // A link is one replica's connection to Redis.
 type link struct {
 	redis       *redistest.VirtualClient
 	scripts     sync.Map // by digest
 	down        atomic.Bool
-	delay       atomic.Int64 // added in each direction
-	pausedUntil atomic.Int64 // Unix time; a paused call runs even if its caller has given up
+	delay       atomic.Int64        // added in each direction
+	pausedUntil atomic.Int64        // Unix time; a paused call runs even if its caller has given up
+	onHold      func(keys []string) // is called for each script that a pause holds back
 }
 
 func (l *link) call(ctx context.Context, run func() (string, error)) (string, error) {
@@ -141,6 +157,9 @@ func (l *link) EvalSha(ctx context.Context, digest string, keys, args []string) 
 	script, ok := l.scripts.Load(digest)
 	if !ok {
 		return l.redis.EvalSha(ctx, digest, keys, args)
+	}
+	if time.Now().UnixNano() < l.pausedUntil.Load() {
+		l.onHold(keys)
 	}
 	keys, args = slices.Clone(keys), slices.Clone(args)
 	return l.call(ctx, func() (string, error) { return l.redis.Eval(ctx, script.(string), keys, args) })
