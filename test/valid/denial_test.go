@@ -141,7 +141,7 @@ func (r run) oldCopy(c *caller, l stint.Limit, d request) []time.Time {
 			}
 		}
 		return dates
-	case !r.mode.gossip && len(r.heldCalls(c)) > 0 && (isBucket(l) || l.Algorithm == stint.FixedWindow):
+	case len(r.heldCalls(c)) > 0 && (isBucket(l) || l.Algorithm == stint.FixedWindow):
 		// A call carries its replica's count, without dates. If the record expires in a pause, Redis restarts from that.
 		var dates []time.Time
 		for _, e := range c.requests {
