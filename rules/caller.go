@@ -25,6 +25,7 @@ type query struct {
 	key  string // the rate limit key
 	tier string
 	addr netip.Addr
+	path string // the reading of the path in which wildcards are looked up
 }
 
 func (s *Set) query(r *http.Request, who Caller) query {

@@ -188,10 +188,10 @@ func (k *keyReader) readPart(part keyPart, value string) keyform.Reading {
 
 // describe names p as the file does.
 func (p keyPart) describe() string {
-	if p.header == "" {
-		return keyWords[p.kind]
+	if name := cmp.Or(p.header, p.wildcard); name != "" {
+		return keyWords[p.kind] + " " + name
 	}
-	return keyWords[p.kind] + " " + p.header
+	return keyWords[p.kind]
 }
 
 // describe names alternative parts as the file does.

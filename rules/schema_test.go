@@ -48,6 +48,7 @@ func TestSchema(t *testing.T) {
 	for _, good := range []string{
 		"limits: {a: 10/s burst=20 algorithm=leaky-bucket mode=local name=a}",
 		"limits: {a: {limit: 1/s, key: network}, b: {limit: 1/s, key: [caller, route]}}",
+		"routes: {'/{org}/{repo_2}': {limits: 1/s, key: [path org, path repo_2]}}",
 		"limits: {a: 1000/day calendar=day zone=Europe/Paris, b: 1/1h30m, c: unlimited, d: blocked, e: 0/s}",
 		"tiers: {t: 1/s}\ndefault_tier: t\ncaller: secret X-Key\nipv6_prefix: 56\nforwarded_header: Forwarded",
 		"routes: {\"GET a.example/{x...}\": {limits: [1/s], key: [caller, header X-A], cost: 1, dry_run: true}, default: []}\nallow: 10.0.0.0/8",
