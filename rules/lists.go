@@ -57,12 +57,18 @@ func (l *lists) network(addr netip.Addr) (allowed, listed bool) {
 	return false, false
 }
 
+const invalidNetwork = "%s is not a valid network: use CIDR notation, such as 10.0.0.0/8 or 2001:db8::/32"
+
 func (p *parser) allow(e entry) { p.listing(e, true) }
 func (p *parser) block(e entry) { p.listing(e, false) }
 
 func (p *parser) listing(e entry, allowed bool) {
 	for i, n := range p.items(e.value, e.field, "a list of networks, addresses and callers") {
 		field := index(e.field, i)
+		if isUnquotedSocket(n) { // in quotes, it is a caller's name like any other text
+			p.fault(n, field, "unix: names a proxy, not a caller: list it under trusted_proxies, and its clients' addresses here")
+			continue
+		}
 		text, ok := p.word(n, field, "a network, an address or a caller")
 		if !ok || !p.list(n, field) {
 			continue
@@ -71,7 +77,7 @@ func (p *parser) listing(e entry, allowed bool) {
 		l := &p.set.lists
 		switch {
 		case !isNetwork && looksLikeNetwork(text):
-			p.fault(n, field, "%s is not a valid network: use CIDR notation, such as 10.0.0.0/8 or 2001:db8::/32", quote(text))
+			p.fault(n, field, invalidNetwork, quote(text))
 		case !isNetwork:
 			if before, twice := l.keys[text]; twice && before != allowed {
 				p.fault(n, field, "%s is in both allow and block: remove one", quote(text))
@@ -110,21 +116,4 @@ func looksLikeNetwork(text string) bool {
 		}
 	}
 	return slash == 1
-}
-
-// networks parses a list that may contain only networks.
-func (p *parser) networks(e entry) (all []netip.Prefix) {
-	for i, n := range p.items(e.value, e.field, "a list of networks such as 10.0.0.0/8") {
-		text, ok := p.word(n, index(e.field, i), "a network such as 10.0.0.0/8")
-		if !ok {
-			continue
-		}
-		network, ok := setting.Network(text)
-		if !ok {
-			p.fault(n, index(e.field, i), "%s is not a valid network: use CIDR notation, such as 10.0.0.0/8 or 2001:db8::/32", quote(text))
-			continue
-		}
-		all = append(all, network)
-	}
-	return all
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-go/stint/internal/config/setting"
 	"github.com/stint-go/stint/internal/daemon"
 	"github.com/stint-go/stint/internal/daemon/replay"
 	"github.com/stint-go/stint/internal/text/escape"
@@ -56,7 +57,7 @@ only if one of the listed limits is used up.`,
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "rules `FILE` (required)")
-	cmd.Flags().StringVar(&from, "from", "127.0.0.1", "`ADDRESS` of the client, or of the proxy that forwards the request")
+	cmd.Flags().StringVar(&from, "from", "127.0.0.1", "`ADDRESS` of the client, or of the proxy that forwards the request; unix: for a Unix socket")
 	cmd.Flags().StringArrayVarP(&headers, "header", "H", nil, "request `HEADER`, as 'Name: value' (repeatable)")
 	cmd.Flags().StringVarP(&user, "user", "u", "", "`NAME` of the basic authentication user")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
@@ -76,13 +77,14 @@ func describedRequest(args []string, from string, headers []string) (*http.Reque
 	if len(args) != 2 || strings.Contains(args[0], "/") || !strings.HasPrefix(args[1], "/") && !strings.Contains(args[1], "://") {
 		return nil, errors.New("specify one request, such as POST /login or https://example.com/login")
 	}
-	addr, err := netip.ParseAddr(from)
-	if err != nil {
-		return nil, flagError("from", fmt.Errorf("%q: use an IP address, such as 192.0.2.7", from))
+	if addr, err := netip.ParseAddr(from); err == nil {
+		from = netip.AddrPortFrom(addr, 0).String()
+	} else if from != setting.UnixSocket {
+		return nil, flagError("from", fmt.Errorf("%q: use an IP address, such as 192.0.2.7, or unix: for a Unix socket", from))
 	}
 	r := &http.Request{
 		Method: strings.ToUpper(args[0]), URL: daemon.OriginalURL(args[1]),
-		Header: http.Header{}, RemoteAddr: netip.AddrPortFrom(addr, 0).String(),
+		Header: http.Header{}, RemoteAddr: from,
 	}
 	for _, line := range headers {
 		name, value, ok := strings.Cut(line, ":")

@@ -63,7 +63,7 @@ warnings if the totals may be wrong. Behind a load balancer, list its networks i
 	}
 	cmd.Flags().StringVar(&file, "config", "", "rules `FILE`")
 	cmd.Flags().StringArrayVar(&flags.limits, "limit", nil, "`RATE` or NAME=RATE for each client address, in place of --config (repeatable)")
-	cmd.Flags().StringArrayVar(&flags.proxies, "trusted-proxies", nil, "with --limit, the `NETWORKS` of proxies whose forwarded addresses are used, such as 10.0.0.0/8")
+	cmd.Flags().StringArrayVar(&flags.proxies, "trusted-proxies", nil, "with --limit, the `NETWORKS` of proxies whose forwarded addresses are used, such as 10.0.0.0/8, or unix: for a Unix socket")
 	cmd.Flags().StringVar(&flags.header, "forwarded-header", "", "`HEADER` in which the trusted proxies name the client (default X-Forwarded-For)")
 	cmd.Flags().IntSliceVar(&cfg.CountStatus, "count-status", nil, "with --limit, count only responses with these `STATUSES`, such as 401,403")
 	cmd.Flags().IntVar(&cfg.Top, "top", 10, "`NUMBER` of callers to list")

@@ -57,9 +57,14 @@ func (s *Set) CheckUnnamed(d AddressDenial, key string, logger *slog.Logger) {
 		return
 	}
 	c.warned.Store(true)
+
+	trust := "trust its network"
+	if !d.Client.IsValid() {
+		trust = "list unix: as a trusted proxy, or set TrustLocal"
+	}
 	s.Warn(ID{Kind: "unnamed clients"}, logger, Mistake{
 		Cause: fmt.Sprintf("requests from %s name no client in %s, so they share one budget and have exhausted it", proxyName(d.Client), d.Header),
-		Remedy: "If that is a proxy or a front end, have it send the client's address in that header, and trust its network. " +
+		Remedy: "If that is a proxy or a front end, have it send the client's address in that header, and " + trust + ". " +
 			"A TCP load balancer must preserve the client's address, or use the PROXY protocol. If it is a single caller, change nothing.",
 	})
 }

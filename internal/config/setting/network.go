@@ -2,6 +2,9 @@ package setting
 
 import "net/netip"
 
+// UnixSocket names a proxy that connects over a Unix socket, and so has no address. nginx uses the same word.
+const UnixSocket = "unix:"
+
 // Network parses a network or a single address. IPv4-mapped addresses become IPv4.
 func Network(text string) (netip.Prefix, bool) {
 	if addr, err := netip.ParseAddr(text); err == nil && addr.Zone() == "" {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stint-go/stint/internal/config/setting"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -77,7 +78,9 @@ func (a *clientAudit) add(e *entry, r *http.Request) {
 	}
 
 	client := parseAddress(e.client)
-	if !client.IsValid() {
+	// The rules cannot tell a socket from another client without an address, such as a host name, so unix: trusts both.
+	socketForwards := e.client == setting.UnixSocket && (r.Header[a.header] != nil || unusedHeader(e, client, e.forwarded) != "")
+	if !client.IsValid() && !socketForwards {
 		a.noIP++
 		return
 	}
@@ -203,8 +206,12 @@ func (a *clientAudit) addNotes(r *Report) {
 		if a.unusedHeader != forwardedFor {
 			fix += ", and name " + a.unusedHeader + " in forwarded_header or --forwarded-header"
 		}
+		from := setting.UnixSocket
+		if a.unusedFrom.IsValid() {
+			from = a.unusedFrom.String()
+		}
 		r.notef("Requests with forwarded addresses that were not used: %d. They count under the address that sent them, such as %s. If that is your proxy, %s.",
-			a.unused, a.unusedFrom, fix)
+			a.unused, from, fix)
 	}
 	if a.unverified.n > r.Requests/2 && a.unverified.differ {
 		r.notef("Requests that count under a public address that forwarded them, such as %s: %d. If that is your CDN or load balancer, add it to trusted_proxies or --trusted-proxies. "+
