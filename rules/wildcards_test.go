@@ -93,6 +93,14 @@ func TestPathKeys(t *testing.T) {
 	}
 }
 
+// Users and organizations can have the same IDs. A user must not get a second budget in every organization.
+func TestCallerDoesNotGetATenantsOverride(t *testing.T) {
+	s := parse(t, tenantFile+"caller: header X-User")
+	if got := asksFor(s, ask("GET /orgs/acme", "192.0.2.1:1", "X-User: Big")); got != "org/acme" {
+		t.Errorf("got %s, want org/acme", got)
+	}
+}
+
 // If the router's pattern is known, only the value that its handler gets is counted.
 func TestPathKeyFollowsTheRouter(t *testing.T) {
 	s := parse(t, "routes: {'/orgs/{org}': {limits: 1/h name=org, key: path org}}")
