@@ -180,6 +180,9 @@ func (d *Daemon) stored(limit, key string, uses []keyform.Use) candidate {
 			if r.Key == key {
 				reading.Limit = cmp.Or(reading.Limit, r.Limit)
 			}
+			if r.Key == key && r.Fit == keyform.Loose && isByAddress(uses) { // see naming.markIfNotAddress
+				reading.Why = notAddressNote
+			}
 		}
 	}
 	reading.Fit, reading.Source = keyform.Stored, "a denied key"
