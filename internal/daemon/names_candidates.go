@@ -90,7 +90,9 @@ func (d *Daemon) listedCandidates(limit, name string, uses []keyform.Use) (all [
 	for _, key := range d.keysShownAs(limit, name) {
 		// Lists show a secret key as a digest, never truncated. Tokens can share a long prefix, so
 		// accepting one would let a lookup find other callers' keys. See TestPrefixFindsNoSecretKeys.
-		if c := d.stored(limit, key, uses); redact.IsLabel(name) || d.shownKey(&c.Target) == key {
+		c := d.stored(limit, key, uses)
+		c.Credential = c.Credential || redact.IsLabel(name) // what a list has hidden stays out of the log too
+		if redact.IsLabel(name) || d.shownKey(&c.Target) == key {
 			all = append(all, c)
 		}
 	}
@@ -179,9 +181,6 @@ func (d *Daemon) stored(limit, key string, uses []keyform.Use) candidate {
 		for _, r := range use.Form.Read(key) {
 			if r.Key == key {
 				reading.Limit = cmp.Or(reading.Limit, r.Limit)
-			}
-			if r.Key == key && r.Fit == keyform.Loose && isByAddress(uses) { // see naming.markIfNotAddress
-				reading.Why = notAddressNote
 			}
 		}
 	}
