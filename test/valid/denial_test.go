@@ -16,7 +16,7 @@ import (
 //   - A call in flight: Redis or an owner also counts a call whose replica has stopped waiting.
 //   - An old copy: a copy of the state brings back usage that has expired since it was made.
 //
-// Together, these can deny even a caller at half of its limit. Keep the list in docs/modes.md in step with this one.
+// Together, these can deny even a caller at half of its limit. Keep "Known miscounts" in docs/internals/design.md in step with this one.
 
 // denials returns how many of c's requests were denied within the bound, and those that were denied beyond it.
 func (r run) denials(c *caller) (tolerated int, beyond []request) {
