@@ -41,29 +41,27 @@ var (
 		{label: "moving hot spot", scenario: "hot-node-moves"}, {label: "low limit (3/s)", scenario: "small-limit"},
 		{label: "node crash", scenario: "node-killed"},
 	}
-	ordinarySizes  = each(sizes("n=", 3, 10, 30), " nodes", pick{})
+	ordinarySizes  = each(sizes("n=", 30), " nodes", pick{})
 	ordinaryLimits = []pick{
 		{label: "`1000/h`", metric: "hour"}, {label: "`100/min`, exhausted", metric: "exhausted"},
 		{label: "`10/s`", metric: "second"}, {label: "`6000/min`, busy", metric: "busy"},
 	}
 	ordinaryColumns = []pick{
-		{label: "shared, % of a core", peer: "shared"}, {label: "redis_rate, % of a core", peer: "redis_rate"},
+		{label: "redis_rate, % of a core", peer: "redis_rate"},
 		{label: "shared ÷ redis_rate", peer: "shared", metric: "-ratio"},
 		{label: "900 ms interval ÷ redis_rate", peer: "shared-long", metric: "-ratio"}, {label: "strict ÷ redis_rate", peer: "strict", metric: "-ratio"},
 	}
 	modelledSizes = sizes("n=", 60, 100)
 	replicaCPU    = slices.Concat(each(ordinarySizes, "", pick{metric: "-cpu"}), each(modelledSizes, " nodes, modelled", pick{metric: "-model"}))
-	replicaLoads  = each(append([]pick{{label: "idle", metric: "idle"}}, ordinaryLimits[:2]...), "", pick{peer: "shared"})
+	replicaLoads  = each(ordinaryLimits[:2], "", pick{peer: "shared"})
 
-	socketBaselines = each([]pick{
-		{label: "no limiter", peer: "none"}, {label: "two constant headers", peer: "headers"},
-		{label: "two constant headers and a bare round trip", peer: "round-trip"},
-	}, "", pick{scenario: "request"})
-	socketLimiters = each([]pick{
-		{label: "allowed by httprate", peer: "httprate"}, {label: "allowed by Stint, shared mode", peer: "stint"},
-		{label: "allowed by Stint, owner mode", peer: "stint-owner"},
-		{label: "denied by httprate", peer: "httprate-denied"}, {label: "denied by Stint, owner mode", peer: "stint-owner-denied"},
-	}, "", pick{scenario: "request"})
+	socketSizes    = each(sizes("n=", 3, 10), " replicas", pick{})
+	socketBaseline = []pick{{label: "no limiter, in all", peer: "none"}}
+	socketLimiters = []pick{
+		{label: "httprate", peer: "httprate"}, {label: "redis_rate", peer: "redis_rate"},
+		{label: "Stint, shared", peer: "shared"}, {label: "Stint, owner", peer: "owner"}, {label: "Stint, strict", peer: "strict"},
+	}
+	socketAdded = each(socketLimiters, "", pick{metric: "added-"})
 
 	wellKnownModules = []pick{
 		{label: "Go", peer: "go"}, {label: "gRPC", peer: "google.golang.org/grpc"},
@@ -81,6 +79,16 @@ var (
 func ordinaryLoads(clusterSizes []pick) (all []pick) {
 	for _, limit := range ordinaryLimits {
 		all = append(all, each(clusterSizes, ", "+limit.label, limit)...)
+	}
+	return all
+}
+
+// atEachSize returns the rows for each size of the suite socket.
+func atEachSize(rows []pick) (all []pick) {
+	for _, size := range socketSizes {
+		for _, row := range rows {
+			all = append(all, each([]pick{size}, ": "+row.label, row)...)
+		}
 	}
 	return all
 }

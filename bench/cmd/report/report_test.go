@@ -110,9 +110,10 @@ func TestMarginIsRoundedUp(t *testing.T) {
 	rows := result.Rows{
 		{Metric: "ratio", Value: 1.299, Unit: "x"}, {Metric: "ratio" + result.Margin, Value: 0.0501},
 		{Metric: "cpu", Value: 47.06, Unit: "µs"}, {Metric: "cpu" + result.Margin, Value: 1.21},
+		{Metric: "latency", Value: 412.6, Unit: "µs"}, {Metric: "latency" + result.Margin, Value: 20.1},
 		{Metric: "baseline", Value: 1, Unit: "x"}, {Metric: "baseline" + result.Margin},
 	}
-	for metric, want := range map[string]string{"ratio": "1.30 ± 0.06", "cpu": "47.1 ± 1.3", "baseline": "1"} {
+	for metric, want := range map[string]string{"ratio": "1.30 ± 0.06", "cpu": "47.1 ± 1.3", "latency": "413 ± 21", "baseline": "1"} {
 		if got := cell(rows, "", pick{metric: metric}); got != want {
 			t.Errorf("%s: got %q, want %q", metric, got, want)
 		}

@@ -76,11 +76,14 @@ func cell(rows result.Rows, suite string, at pick) string {
 	return ""
 }
 
-// withMargin formats a result and its margin of error, which is rounded up. Ratios have two decimals.
+// withMargin formats a result and its margin of error, which is rounded up. Ratios have two decimals,
+// and results with a large margin none.
 func withMargin(r result.Row, margin float64) string {
 	decimals := 1
 	if r.Unit == "x" {
 		decimals = 2
+	} else if margin >= 3 {
+		decimals = 0
 	}
 	scale := math.Pow10(decimals)
 	return fmt.Sprintf("%.*f ± %.*f", decimals, r.Value, decimals, math.Ceil(margin*scale)/scale)

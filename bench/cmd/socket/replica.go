@@ -7,50 +7,40 @@ import (
 	"io"
 	"log"
 	"net/http"
-	"net/netip"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/go-chi/httprate"
+	"github.com/go-redis/redis_rate/v10"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/strict"
 )
 
-// replicaVariable makes this program a replica. It holds a service's name, a space and an address.
-const replicaVariable = "BENCH_REPLICA"
+const (
+	// replicaVariable makes this program a replica. It holds a service's name, a space and an address.
+	replicaVariable = "BENCH_REPLICA"
+	redisVariable   = "BENCH_REDIS" // the address of its Redis
 
-// limitOf returns a service's limit. It refills so slowly that a peer's usage shows how many requests it has learned of.
-func limitOf(service string) stint.Limit {
-	limit := stint.Limit{Name: "api", Events: 1_000_000, Per: 365 * 24 * time.Hour}
-	if strings.HasPrefix(service, "stint-owner") {
-		limit.Mode = stint.Owner
-	}
-	if denies(service) {
-		limit.Events = 1
-	}
-	return limit
-}
+	limitEvents = 100 // per minute
+)
 
-// denies reports whether a service is measured with every client over its limit.
-func denies(service string) bool { return strings.HasSuffix(service, "-denied") }
+var modes = map[string]stint.Mode{"shared": stint.Shared, "owner": stint.Owner, "strict": stint.Strict}
 
-// clients are the addresses that wrk forwards, from the range reserved for benchmarks.
-var clients = func() (all []string) {
-	for i := range 1000 {
-		all = append(all, netip.AddrFrom4([4]byte{198, 18, byte(i >> 8), byte(i)}).String())
-	}
-	return all
-}()
+func gossips(service string) bool   { return service == "shared" || service == "owner" }
+func usesRedis(service string) bool { return service == rival || service == "strict" }
 
-// serveReplicaIfChild does not return in a process started by startReplica.
+// serveReplicaIfChild does not return in a process started by [deployment.startReplica].
 func serveReplicaIfChild() {
 	name, addr, ok := strings.Cut(os.Getenv(replicaVariable), " ")
 	if !ok {
 		return
 	}
-	service, err := newService(name)
+	service, err := newService(name, os.Getenv(redisVariable))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -59,52 +49,68 @@ func serveReplicaIfChild() {
 
 var hello = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "hello\n") })
 
-// helloWithHeaders sets headers like those of Stint's middleware.
-var helloWithHeaders = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Ratelimit-Policy", `"api";q=1000000;w=31536000`)
-	w.Header().Set("Ratelimit", `"api";r=999999;t=32`)
-	hello(w, r)
-})
-
 // newService returns the handler of one replica.
-func newService(name string) (http.Handler, error) {
-	mux, limit := http.NewServeMux(), limitOf(name)
+func newService(name, redisAddr string) (http.Handler, error) {
+	mux, currentStatus := http.NewServeMux(), func() status { return status{} }
 	switch name {
-	case "none":
+	case baseline:
 		mux.Handle("/", hello)
-	case "headers":
-		mux.Handle("/", helloWithHeaders)
-	case "round-trip": // on the addresses that nodes would use
-		peers := strings.FieldsFunc(os.Getenv("STINT_JOIN"), func(r rune) bool { return r == ',' })
-		mux.Handle("/", withRoundTrip(os.Getenv("STINT_GOSSIP"), peers, helloWithHeaders))
-	case "httprate", "httprate-denied":
-		mux.Handle("/", httprate.LimitBy(int(limit.Events), limit.Per, forwardedAddress)(hello))
-	case "stint", "stint-owner", "stint-owner-denied":
-		node, err := openNode()
+	case "httprate":
+		mux.Handle("/", httprate.LimitBy(limitEvents, time.Minute, forwardedAddress)(hello))
+	case rival:
+		mux.Handle("/", withRedisRate(redisAddr, hello))
+	case "shared", "owner", "strict":
+		node, err := openNode(redisAddr)
 		if err != nil {
 			return nil, err
 		}
+		limit := stint.PerMinute(limitEvents).WithName("api").WithMode(modes[name])
 		mux.Handle("/", httplimit.Must(node, httplimit.PerClient(limit, "127.0.0.1"))(hello))
-		mux.Handle("/status", statusHandler(node, limit))
+		currentStatus = func() status { return statusOf(node) }
 	default:
 		return nil, fmt.Errorf("unknown service %q", name)
 	}
+	mux.HandleFunc("/status", func(w http.ResponseWriter, _ *http.Request) { json.NewEncoder(w).Encode(currentStatus()) })
 	return mux, nil
 }
 
-// forwardedAddress is httprate's key. Unlike httplimit, it checks neither the proxy nor the address.
+// forwardedAddress is the rivals' key. Unlike httplimit, it checks neither the proxy nor the address.
 func forwardedAddress(r *http.Request) (string, error) {
 	return httprate.CanonicalizeIP(r.Header.Get("X-Forwarded-For")), nil
 }
 
-// openNode returns a node that is ready. Its gossip is encrypted, as the guide recommends.
-func openNode() (*stint.Node, error) {
+// withRedisRate is the middleware that redis_rate leaves to its users.
+func withRedisRate(addr string, next http.Handler) http.HandlerFunc {
+	limiter := redis_rate.NewLimiter(redis.NewClient(&redis.Options{Addr: addr}))
+	return func(w http.ResponseWriter, r *http.Request) {
+		key, _ := forwardedAddress(r)
+		res, err := limiter.Allow(r.Context(), key, redis_rate.PerMinute(limitEvents))
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		w.Header().Set("X-RateLimit-Limit", strconv.Itoa(limitEvents))
+		w.Header().Set("X-RateLimit-Remaining", strconv.Itoa(res.Remaining))
+		w.Header().Set("X-RateLimit-Reset", strconv.FormatInt(time.Now().Add(res.ResetAfter).Unix(), 10))
+		if res.Allowed == 0 {
+			http.Error(w, "too many requests", http.StatusTooManyRequests)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}
+}
+
+// openNode returns a node that is ready. It uses Redis if redisAddr is set, and otherwise encrypted gossip.
+func openNode(redisAddr string) (*stint.Node, error) {
 	cfg, err := stint.ConfigFromEnv()
 	if err != nil {
 		return nil, err
 	}
-	cfg.ClusterKeys = [][]byte{[]byte("a benchmark's key, not a secret.")}
-	cfg.StrictTimeout = 10 * time.Second // the nodes share their cores
+	if redisAddr == "" {
+		cfg.ClusterKeys = [][]byte{[]byte("a benchmark's key, not a secret.")}
+	} else if cfg.Strict, err = strict.Open("redis://"+redisAddr, nil); err != nil {
+		return nil, err
+	}
 	node, err := stint.Open(cfg)
 	if err != nil {
 		return nil, err
@@ -115,32 +121,25 @@ func openNode() (*stint.Node, error) {
 // A status is what a node knows, by which a measurement is checked.
 type status struct {
 	Peers     int   // with a session established
-	Used      int64 // by all clients, on any replica
 	Fallbacks int64 // decisions of a failure policy, which save their round trip
 }
 
-func statusHandler(node *stint.Node, limit stint.Limit) http.HandlerFunc {
-	limiter := node.Limiter(limit)
-	return func(w http.ResponseWriter, r *http.Request) {
-		var s status
-		for _, m := range node.Members() {
-			if !m.Self && m.InSession && !m.Joining {
-				s.Peers++
-			}
+func statusOf(node *stint.Node) (s status) {
+	for _, m := range node.Members() {
+		if !m.Self && m.InSession && !m.Joining {
+			s.Peers++
 		}
-		if owner := node.Stats().Owner; owner != nil {
-			for _, events := range owner.Fallbacks {
-				s.Fallbacks += events
-			}
-		}
-		for _, address := range clients {
-			usage, err := limiter.Usage(r.Context(), address)
-			if err != nil {
-				http.Error(w, err.Error(), http.StatusInternalServerError)
-				return
-			}
-			s.Used += usage.Used
-		}
-		json.NewEncoder(w).Encode(s)
 	}
+	stats := node.Stats()
+	if stats.Owner != nil {
+		for _, n := range stats.Owner.Fallbacks {
+			s.Fallbacks += n
+		}
+	}
+	if stats.Strict != nil {
+		for _, n := range stats.Strict.Fallbacks {
+			s.Fallbacks += n
+		}
+	}
+	return s
 }

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stint-go/stint/internal/testkit"
 )
@@ -16,59 +19,58 @@ func TestMain(m *testing.M) {
 }
 
 func TestSmoke(t *testing.T) {
-	testkit.RequireProgram(t, "wrk")
+	testkit.RequireProgram(t, "redis-server")
 	results := quick.measure(t.Output())[0]
+	value := func(service, metric, unit string) float64 {
+		values := results.Values(scenarioOf(3), service, metric, unit)
+		if len(values) != 1 {
+			t.Fatalf("%s: got %v for %s, want one value", service, values, metric)
+		}
+		return values[0]
+	}
 	for _, name := range services {
-		ratios := results.Values(scenario, name, "cpu-ratio", "x")
-		if len(ratios) != 1 || runtime.GOOS == "linux" && !(ratios[0] > 0) { // elsewhere, CPU time reads as zero
-			t.Errorf("%s: got ratios %v, want one that is positive", name, ratios)
+		if median, high := value(name, "2000-p50", "µs"), value(name, "2000-p99", "µs"); median <= 0 || high < median {
+			t.Errorf("%s: got a median of %v µs and a 99th percentile of %v µs", name, median, high)
+		}
+		if cpu := value(name, "2000-cpu", "%"); cpu <= 0 && runtime.GOOS == "linux" { // elsewhere, CPU time reads as zero
+			t.Errorf("%s: got %v %% of a core", name, cpu)
+		}
+		// Each limiter must count: the heavy caller gets its limit, but not all that it asks for.
+		if got := value(name, "heavy", "x") * limitEvents; got < limitEvents || (got == heavyRequests) != (name == baseline) {
+			t.Errorf("%s: the heavy caller got %v of %d requests", name, got, heavyRequests)
 		}
 	}
 }
 
-func TestUnreplicatedUsageFailsTheCheck(t *testing.T) {
+// The server responds only once every request has arrived.
+func TestSlowResponseDelaysNoRequest(t *testing.T) {
+	schedule := steady(rand.New(rand.NewPCG(1, 1)), 1, highRate, 10*time.Millisecond)
+	var arrived sync.WaitGroup
+	arrived.Add(len(schedule))
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		arrived.Done()
+		arrived.Wait()
+	}))
+	defer server.Close()
+	replica := &target{addr: server.Listener.Addr().String()}
+	defer replica.close()
+	if latencies, err := offer([]*target{replica}, schedule); err != nil || len(latencies) != len(schedule) {
+		t.Errorf("got %d of %d responses: %v", len(latencies), len(schedule), err)
+	}
+}
+
+func TestFallbacksFailTheCheck(t *testing.T) {
+	testkit.RequireProgram(t, "redis-server")
 	var d deployment
 	defer d.kill()
-	if err := d.start("stint"); err != nil {
+	if err := d.start("strict", 1); err != nil {
 		t.Fatal(err)
 	}
-	d.allowed++ // of a request that no replica has counted
-	if err := d.checkReplication(); err == nil || !strings.Contains(err.Error(), "counts 0 of 1 requests") {
-		t.Errorf("got %v, want a missing request", err)
-	}
-}
-
-// Allowed requests would not reveal an httprate that counts nothing.
-func TestHTTPRateCountsEachClient(t *testing.T) {
-	service, err := newService("httprate")
-	if err != nil {
+	d.servers[0].Kill() // Redis
+	if _, err := d.offer(wakeUp(1)); err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []string{"999999", "999999", "999998"} {
-		if got := headersFor(service, clients[i%2]).Get("X-RateLimit-Remaining"); got != want {
-			t.Errorf("request %d: got %q remaining, want %s", i, got, want)
-		}
+	if err := d.check(); err == nil || !strings.Contains(err.Error(), "made 1 of 1 decisions") {
+		t.Errorf("got %v, want a fallback", err)
 	}
-}
-
-func TestConstantHeadersAreThoseOfTheMiddleware(t *testing.T) {
-	var headers [2]strings.Builder
-	for i, name := range []string{"headers", "stint"} {
-		service, err := newService(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		headersFor(service, clients[0]).Write(&headers[i])
-	}
-	if got, want := headers[0].String(), headers[1].String(); got != want {
-		t.Errorf("got\n%s\nwant\n%s", got, want)
-	}
-}
-
-func headersFor(service http.Handler, client string) http.Header {
-	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil)
-	r.RemoteAddr = "127.0.0.1:1234"
-	r.Header.Set("X-Forwarded-For", client)
-	service.ServeHTTP(w, r)
-	return w.Header()
 }

@@ -1,6 +1,13 @@
 package main
 
-import "math"
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/stint-go/stint/bench/internal/result"
+)
 
 // order returns a row of a balanced Latin square, for an even n: 0 1 3 2, then 1 2 0 3, and so on.
 // In n rounds, each service has each position once, and directly follows each other service once.
@@ -16,25 +23,75 @@ func order(round, n int) []int {
 	return row
 }
 
-// geometricMean suits ratios, whose arithmetic mean grows with the noise in their denominators.
-func geometricMean(x []float64) float64 {
-	sum := 0.0
-	for _, v := range x {
-		sum += math.Log(v)
-	}
-	return math.Exp(sum / float64(len(x)))
+// A tally is the sum of one service's turns in a series, at one rate.
+type tally struct {
+	latencies    []time.Duration // of the allowed requests
+	cpu, elapsed time.Duration
 }
 
-// estimate returns the geometric mean of independent samples, and the longer side of its confidence
-// interval, which spans t standard errors of the logarithms in each direction.
+// percentile returns the latency in microseconds that the given share of the requests does not exceed.
+func (t *tally) percentile(share float64) float64 {
+	slices.Sort(t.latencies)
+	return 1e6 * t.latencies[int(math.Ceil(share*float64(len(t.latencies))))-1].Seconds()
+}
+
+// A figure names one result.
+type figure struct{ scenario, service, metric, unit string }
+
+// samples collects one value of each figure per series.
+type samples struct {
+	log     *result.Log
+	figures []figure
+}
+
+func (s *samples) add(f figure, value float64) {
+	if !slices.Contains(s.figures, f) {
+		s.figures = append(s.figures, f)
+	}
+	s.log.Note(f.scenario, f.service, "series-"+f.metric, f.unit, value)
+}
+
+// addLoad adds the figures of all services at one rate, such as "100-p50", "added-100-p50" and "ratio-100-p50".
+func (s *samples) addLoad(scenario string, rate int, tallies []tally) {
+	add := func(metric, unit string, of func(*tally) float64) {
+		metric = fmt.Sprint(rate, "-", metric)
+		base := of(&tallies[slices.Index(services, baseline)])
+		rivalAdds := of(&tallies[slices.Index(services, rival)]) - base
+		for i, name := range services {
+			value := of(&tallies[i])
+			s.add(figure{scenario, name, metric, unit}, value)
+			if name != baseline {
+				s.add(figure{scenario, name, "added-" + metric, unit}, value-base)
+				s.add(figure{scenario, name, "ratio-" + metric, "x"}, (value-base)/rivalAdds)
+			}
+		}
+	}
+	add("cpu", "%", func(t *tally) float64 { return 100 * t.cpu.Seconds() / t.elapsed.Seconds() })
+	if rate > 0 {
+		add("p50", "µs", func(t *tally) float64 { return t.percentile(0.5) })
+		add("p99", "µs", func(t *tally) float64 { return t.percentile(0.99) })
+	}
+}
+
+// summarize records each figure's mean and margin.
+func (s *samples) summarize(t float64) {
+	for _, f := range s.figures {
+		mean, margin := estimate(s.log.Values(f.scenario, f.service, "series-"+f.metric, f.unit), t)
+		s.log.Note(f.scenario, f.service, f.metric, f.unit, mean)
+		s.log.Note(f.scenario, f.service, f.metric+result.Margin, f.unit, margin)
+	}
+}
+
+// estimate returns the mean of independent samples, and t standard errors. The mean is arithmetic,
+// because noise can make an added latency negative.
 func estimate(samples []float64, t float64) (mean, margin float64) {
-	mean = geometricMean(samples)
+	n := float64(len(samples))
+	for _, v := range samples {
+		mean += v / n
+	}
 	squares := 0.0
 	for _, v := range samples {
-		deviation := math.Log(v / mean)
-		squares += deviation * deviation
+		squares += (v - mean) * (v - mean)
 	}
-	n := float64(len(samples))
-	standardError := math.Sqrt(squares / (n - 1) / n)
-	return mean, mean * math.Expm1(t*standardError)
+	return mean, t * math.Sqrt(squares/(n-1)/n)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"math"
 	"testing"
+	"time"
 )
 
 func TestOrderIsBalanced(t *testing.T) {
@@ -27,10 +28,20 @@ func TestOrderIsBalanced(t *testing.T) {
 	}
 }
 
-// The logarithms of 1 and 4 have a standard error of ln 2, so two standard errors are a factor of 4.
+// The standard error of -1 and 5 is 3.
 func TestEstimate(t *testing.T) {
-	mean, margin := estimate([]float64{1, 4}, 2)
+	mean, margin := estimate([]float64{-1, 5}, 2)
 	if math.Abs(mean-2) > 1e-9 || math.Abs(margin-6) > 1e-9 {
 		t.Errorf("got %v ± %v, want 2 ± 6", mean, margin)
+	}
+}
+
+func TestPercentile(t *testing.T) {
+	var all tally
+	for i := range 200 {
+		all.latencies = append(all.latencies, time.Duration(200-i)*time.Microsecond)
+	}
+	if median, high := all.percentile(0.5), all.percentile(0.99); math.Round(median) != 100 || math.Round(high) != 198 {
+		t.Errorf("got %v and %v, want 100 and 198", median, high)
 	}
 }
