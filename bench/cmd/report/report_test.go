@@ -186,3 +186,11 @@ func TestNoiseIsShown(t *testing.T) {
 		}
 	}
 }
+
+func TestRounded(t *testing.T) {
+	for x, want := range map[float64]string{0: "0", 0.227: "0.2", 4.34: "4.3", 9.97: "10", 15.96: "16", 311.3: "310", -36.2: "-36", 1567: "1,600"} {
+		if got := rounded(x); got != want {
+			t.Errorf("%v: got %s, want %s", x, got, want)
+		}
+	}
+}

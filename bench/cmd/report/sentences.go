@@ -7,25 +7,13 @@ import (
 	"github.com/stint-go/stint/bench/internal/result"
 )
 
-// sentences maps each marker name to a function that returns its prose, or "" without results.
+// sentences maps each marker name to a function that returns its text, or "" without results.
 var sentences = map[string]func(result.Rows) string{
-	"parallel-headline": parallelHeadline, // ../README.md
-	"gap-headline":      gapHeadline,      // ../README.md
+	"take-headline":     takeHeadline,     // ../README.md
+	"socket-headline":   socketHeadline,   // ../README.md
+	"losses-headline":   lossesHeadline,   // ../README.md
+	"gap-headline":      gapHeadline,      // README.md
 	"adoption-headline": adoptionHeadline, // README.md
-}
-
-// parallelHeadline says what shared mode allows to parallel requests, with the same burst as the heavy caller has.
-func parallelHeadline(rows result.Rows) string {
-	median, hasMedian := rows.Find("service", "modes", "shared", "100-allowed")
-	highest, hasHighest := rows.Find("service", "modes", "shared", "100-most")
-	owner, hasOwner := rows.Find("service", "modes", "owner", "100-most")
-	if !hasMedian || !hasHighest || !hasOwner {
-		return ""
-	}
-	const burst = 100
-	return fmt.Sprintf("**With [50 parallel connections](docs/modes.md#why-did-more-requests-pass-than-my-limit-allows) and the same burst, "+
-		"shared mode allowed a median of %.2f times the limit, and %.2f in the worst of %d rounds.**\nOwner mode's worst was %.2f.\n",
-		median.Value/burst, highest.Value/burst, median.Rounds, owner.Value/burst)
 }
 
 // gapHeadline gives the ratios to redis_rate where Stint costs more, on three replicas.
@@ -40,9 +28,9 @@ func gapHeadline(rows result.Rows) string {
 	if slices.Contains(ratios, "") {
 		return ""
 	}
-	return fmt.Sprintf("**At [low traffic](docs/reference/sizing.md#how-much-cpu-does-stint-need), 100 requests a second, "+
-		"shared mode adds %s times as much CPU time as redis_rate.** For owner mode the factor is %s, and for strict mode %s.\n"+
-		"At 2,000 a second, strict mode adds %s times as much CPU time as redis_rate, and %s times as much median latency.\n", ratios...)
+	return fmt.Sprintf("- At 100 requests a second, "+
+		"shared mode adds %s times as much CPU time as redis_rate. For owner mode the factor is %s, and for strict mode %s.\n"+
+		"- At 2,000 a second, strict mode adds %s times as much CPU time as redis_rate, and %s times as much median latency.\n", ratios...)
 }
 
 // adoptionHeadline returns the sentence on what Stint adds to a program, or "" without results.

@@ -49,6 +49,10 @@ func TestStalledSeriesIsShownAsStalled(t *testing.T) {
 			if got := cell(rows, "socket", pick{scenario: "n=3", peer: "strict", metric: metric}); got != want {
 				t.Errorf("%s: %s: got %q, want %q", tc.name, metric, got, want)
 			}
+			readme := summary{rows: rows}
+			if got, want := readme.socket("strict", metric), strings.Replace(want, mean, "7", 1); got != want {
+				t.Errorf("%s: %s in the README: got %q, want %q", tc.name, metric, got, want)
+			}
 		}
 	}
 }

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/stint-go/stint/bench/internal/result"
+)
+
+// A summary looks up the figures for one section of the README, which shows them rounded and without intervals.
+type summary struct {
+	rows    result.Rows
+	missing bool
+}
+
+func (s *summary) value(suite, scenario, peer, metric string) float64 {
+	r, ok := s.rows.Find(suite, scenario, peer, metric)
+	s.missing = s.missing || !ok
+	return r.Value
+}
+
+// socket returns a rounded result for three replicas.
+func (s *summary) socket(peer, metric string) string {
+	at := socketSizes[0].and(pick{peer: peer, metric: metric})
+	if text := stalledCell(s.rows, "socket", at); text != "" {
+		return text // the mean would describe only the stall
+	}
+	return rounded(s.value("socket", at.scenario, peer, metric))
+}
+
+// ifComplete returns text, or "" if one of its figures was not measured.
+func (s *summary) ifComplete(text string) string {
+	if s.missing {
+		return ""
+	}
+	return text
+}
+
+// rounded formats x with two significant digits, and at most one decimal.
+func rounded(x float64) string {
+	step := math.Pow10(int(math.Log10(max(math.Abs(x), 1))) - 1)
+	return figure(math.Round(x/step)*step, "")
+}
+
+// takeHeadline gives the time of a take in process.
+func takeHeadline(rows result.Rows) string {
+	s := summary{rows: rows}
+	take := func(scenario string) string { return rounded(s.value("inprocess", scenario, "stint-gossip", "time")) }
+	return s.ifComplete(fmt.Sprintf("In shared mode, a request does not wait for the network. "+
+		"One decision takes **about %s ns** [in process](bench/README.md#in-process) for a hot key, and %s ns among a million keys.\n",
+		take("hot/one"), take("uniform/one")))
+}
+
+// socketHeadline returns the table of what each limiter adds to three replicas.
+func socketHeadline(rows result.Rows) string {
+	s := summary{rows: rows}
+	text := "| Limiter | Median latency at 2,000 requests/s, µs | CPU at 2,000/s, % of a core | CPU at 100/s, % of a core |\n" +
+		"| --- | ---: | ---: | ---: |\n"
+	for _, l := range socketLimiters {
+		text += fmt.Sprintf("| %s | %s | %s | %s |\n",
+			l.label, s.socket(l.peer, "added-2000-p50"), s.socket(l.peer, "added-2000-cpu"), s.socket(l.peer, "added-100-cpu"))
+	}
+	return s.ifComplete(text)
+}
+
+// lossesHeadline lists where Stint does worse than redis_rate.
+func lossesHeadline(rows result.Rows) string {
+	s := summary{rows: rows}
+	allowed := func(mode, metric string) float64 { return s.value("service", "modes", mode, metric) }
+	bursts := fmt.Sprintf("- **[Parallel bursts](docs/modes.md#why-did-more-requests-pass-than-my-limit-allows) exceed a limit in shared mode.** "+
+		"Under a limit of 100 on three replicas, 50 connections typically got %.0f requests, and %.0f at worst. In owner mode, they got at most %.0f.\n"+
+		"  The chart's simultaneous burst on five nodes got %.0f times the limit.\n",
+		allowed("shared", "100-allowed"), allowed("shared", "100-most"), allowed("owner", "100-most"),
+		s.value("accuracy", "burst/n=5", "stint", "admitted")/100)
+	cpu := fmt.Sprintf("- **At [low traffic](docs/reference/sizing.md#how-much-cpu-does-stint-need), Stint needs more CPU.** "+
+		"At 100 requests a second, shared mode adds %s times as much as redis_rate, owner mode %s times, and strict mode %s times.\n",
+		s.socket("shared", "ratio-100-cpu"), s.socket("owner", "ratio-100-cpu"), s.socket("strict", "ratio-100-cpu"))
+	strict := fmt.Sprintf("- **Strict mode is slower.** At 2,000 requests a second, it adds %s times as much median latency as redis_rate, and %s times as much CPU.\n",
+		s.socket("strict", "ratio-2000-p50"), s.socket("strict", "ratio-2000-cpu"))
+	return s.ifComplete(bursts + cpu + strict)
+}
