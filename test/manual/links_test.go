@@ -71,12 +71,11 @@ func TestLinks(t *testing.T) {
 
 // Stint is not published under its module path, so such an address leads nowhere, or to someone else's code.
 func TestNoLinksToTheModulePath(t *testing.T) {
-	address := regexp.MustCompile(`(insteadOf" )?https?:/{2}\S*stint-go\S*`)
+	address := regexp.MustCompile(`https?:/{2}\S*stint-go\S*`)
 	for _, file := range filesEndingIn(t, ".md", ".go", ".yaml", ".html", ".js", ".service", "Dockerfile") {
-		for _, m := range address.FindAllStringSubmatch(read(t, file), -1) {
-			if redirected := m[1] != ""; !redirected {
-				t.Errorf("%s points to %s: link a file of the repository instead", file, m[0])
-			}
+		text := strings.ReplaceAll(read(t, file), `insteadOf" https`, "") // Git replaces that address
+		for _, found := range address.FindAllString(text, -1) {
+			t.Errorf("%s points to %s: link a file of the repository instead", file, found)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func takeHeadline(rows result.Rows) string {
 // socketHeadline returns the table of what each limiter adds to three replicas.
 func socketHeadline(rows result.Rows) string {
 	s := summary{rows: rows}
-	text := "| Limiter | Median latency at 2,000 requests/s, µs | CPU at 2,000/s, % of a core | CPU at 100/s, % of a core |\n" +
+	text := "| Limiter | Added median latency at 2,000 requests/s, µs | Added CPU at 2,000/s, % of a core | Added CPU at 100/s, % of a core |\n" +
 		"| --- | ---: | ---: | ---: |\n"
 	for _, l := range socketLimiters {
 		text += fmt.Sprintf("| %s | %s | %s | %s |\n",
@@ -73,9 +73,11 @@ func lossesHeadline(rows result.Rows) string {
 		allowed("shared", "100-allowed"), allowed("shared", "100-most"), allowed("owner", "100-most"),
 		s.value("accuracy", "burst/n=5", "stint", "admitted")/100)
 	cpu := fmt.Sprintf("- **At [low traffic](docs/reference/sizing.md#how-much-cpu-does-stint-need), Stint needs more CPU.** "+
-		"At 100 requests a second, shared mode adds %s times as much as redis_rate, owner mode %s times, and strict mode %s times.\n",
-		s.socket("shared", "ratio-100-cpu"), s.socket("owner", "ratio-100-cpu"), s.socket("strict", "ratio-100-cpu"))
-	strict := fmt.Sprintf("- **Strict mode is slower.** At 2,000 requests a second, it adds %s times as much median latency as redis_rate, and %s times as much CPU.\n",
-		s.socket("strict", "ratio-2000-p50"), s.socket("strict", "ratio-2000-cpu"))
+		"At 100 requests a second, shared mode adds %s times as much as redis_rate, owner mode %s times, and strict mode %s times.\n"+
+		"  Gossip costs more with each replica: on ten, shared mode adds %s times as much.\n",
+		s.socket("shared", "ratio-100-cpu"), s.socket("owner", "ratio-100-cpu"), s.socket("strict", "ratio-100-cpu"),
+		rounded(s.value("socket", socketSizes[1].scenario, "shared", "ratio-100-cpu")))
+	strict := fmt.Sprintf("- **Strict mode is slower.** At 2,000 requests a second, it adds %s µs to the median latency, where redis_rate adds %s. It also adds %s times as much CPU.\n",
+		s.socket("strict", "added-2000-p50"), s.socket("redis_rate", "added-2000-p50"), s.socket("strict", "ratio-2000-cpu"))
 	return s.ifComplete(bursts + cpu + strict)
 }
