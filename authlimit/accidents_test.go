@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -252,6 +253,12 @@ func TestRedisOutage(t *testing.T) {
 		f.redis.down.Store(true)
 		f.inTurn(3, home, "ann", "right", 0, nil)
 		f.wantDenials(3)
+
+		attempt := authlimit.Attempt{Address: home, Name: "ann", Secret: "right"}
+		err := f.next().Check(f.Context(), attempt, func(context.Context) (bool, error) { return true, nil })
+		if denied, ok := errors.AsType[*authlimit.DeniedError](err); !ok || !strings.Contains(denied.Error(), "temporarily unavailable") {
+			f.Errorf("got %v, want a denial that does not blame the user", err)
+		}
 	}, redisAlone)
 }
 

@@ -8,7 +8,7 @@
 //	HideKey                   the node                a ban or override stores a digest of its key
 //	WithFallback, WithBudget  owner and strict mode   the failure policy decides before the deadline
 //	LeaveTimeForResponse      the client              a daemon ends a wait before the deadline
-//	Recorder                  the client              reports a daemon's rates, declares secret keys
+//	Recorder                  the client              reports a daemon's rates or outage, declares secret keys
 //	WithQueueCapacity         waitq                   bounds a key's waiters
 //	BeforeQueue               waitq                   announces a wait for slots
 //	WithQueuePolicy           httplimit               a leaky bucket waits when full, or denies a long delay

@@ -3,6 +3,7 @@ package callopt
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // A Recorder is a context that collects the rates that a daemon reports to package client, for the
@@ -11,6 +12,10 @@ import (
 type Recorder struct {
 	context.Context
 	Secret []string // limits with secret keys; set before the context is used
+
+	// FailedClosed is set if the client has denied a take because the daemon is unavailable. The Decision
+	// cannot tell that from a denial by the client's local limiter.
+	FailedClosed atomic.Bool
 
 	mu    sync.Mutex
 	rates map[target]string
