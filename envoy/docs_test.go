@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	bootstrapv3 "github.com/envoyproxy/go-control-plane/envoy/config/bootstrap/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -22,6 +23,7 @@ import (
 
 	"github.com/stint-go/stint/envoy"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/sampletest"
 )
 
 // docSnippet returns the YAML block of docs/reference/envoy.md that begins with start.
@@ -106,6 +108,30 @@ func TestDocsRules(t *testing.T) {
 	if config.Limits() != 2 || len(config.Warnings()) > 0 {
 		t.Errorf("got %d limits and the warnings %v", config.Limits(), config.Warnings())
 	}
+
+	// The second rule allows 20 requests in any 5 minutes, even if they come as a window on the clock ends.
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		time.Sleep(290 * time.Second)
+		var services []*envoy.Service
+		for _, node := range r.Cluster(3) {
+			services = append(services, startService(r, node, envoy.Options{}, config))
+		}
+		for _, step := range []struct {
+			pause   time.Duration
+			allowed int
+		}{{0, 20}, {298 * time.Second, 0}, {3 * time.Second, 20}} {
+			time.Sleep(step.pause)
+			allowed := sampletest.AtOnce(60, func(i int) bool {
+				request := requestOf(desc("api_key", "acme"))
+				request.Domain = "edge"
+				response, err := services[i%3].ShouldRateLimit(r.Context(), request)
+				return err == nil && response.GetOverallCode().String() == "OK"
+			})
+			if allowed != step.allowed {
+				r.Errorf("after another %v: %d requests passed, want %d", step.pause, allowed, step.allowed)
+			}
+		}
+	})
 }
 
 func TestDocsCosts(t *testing.T) {

@@ -31,7 +31,7 @@ func (f sendFunc) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func (f sendFunc) invoke(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
 	if wait := f(ctx); wait > 0 {
-		return (&penalty{end: time.Now().Add(wait)}).serveGRPC(nil, nil)
+		return serveGRPC(&penalty{end: time.Now().Add(wait)})(nil, nil)
 	}
 	return nil
 }

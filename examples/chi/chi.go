@@ -13,8 +13,8 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Router serves /api/items/{id} and /api/orders/{id}, limited to ten requests per minute for each
-// client and route.
+// Router serves /api/items/{id} and /api/orders/{id}, limited to an average of ten requests per minute
+// for each client and route.
 func Router(taker stint.Taker) (http.Handler, error) {
 	clientIP, err := httplimit.Address(httplimit.AddressOptions{
 		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, // your load balancer's networks

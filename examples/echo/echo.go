@@ -12,8 +12,8 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Router serves /items/:id and /login behind proxies in 10.0.0.0/8. Each client may make ten requests
-// per minute to each route, and fail five logins per hour. valid checks a password.
+// Router serves /items/:id and /login behind proxies in 10.0.0.0/8. Each client may average ten requests
+// per minute to each route. It may fail five logins, and then one every 12 minutes. valid checks a password.
 //
 // The login shows how to count by status. For real passwords, use package authlimit; see docs/logins.md.
 func Router(taker stint.Taker, valid func(user, password string) bool) (http.Handler, error) {

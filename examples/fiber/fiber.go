@@ -11,8 +11,8 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// App serves /items/:id and /login behind proxies in 10.0.0.0/8. Each client may make ten requests
-// per minute to each route, and fail five logins per hour. valid checks a password.
+// App serves /items/:id and /login behind proxies in 10.0.0.0/8. Each client may average ten requests
+// per minute to each route. It may fail five logins, and then one every 12 minutes. valid checks a password.
 //
 // The login shows how to count by status. For real passwords, use package authlimit; see docs/logins.md.
 func App(taker stint.Taker, valid func(user, password string) bool) (*fiber.App, error) {

@@ -10,32 +10,27 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/sampletest"
 	"github.com/stint-go/stint/stinttest"
 )
 
-// A server that allows 50 requests per second with a burst of 20 never has to deny one.
-func TestOutbound(t *testing.T) {
-	theirs, err := stint.Open(stint.Config{})
+func TestDefaultKeepsWithinTheAPIsLimit(t *testing.T) {
+	limit, err := stint.ParseLimit(defaultLimit)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer theirs.Close(context.Background())
-	allowed := stint.PerSecond(50).WithBurst(20)
-	var asked, refused atomic.Int32
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if asked.Add(1); !theirs.Allow("us", allowed).OK {
-			refused.Add(1)
-			w.WriteHeader(http.StatusTooManyRequests)
-		}
-	}))
-	defer server.Close()
-	// Stay a little below the server's limit, to allow for clock and latency differences.
-	if err := run(t.Context(), stint.Config{}, "40/s burst=10", server.URL, 30); err != nil {
-		t.Fatal(err)
-	}
-	if asked.Load() != 30 || refused.Load() != 0 {
-		t.Errorf("asked %d times, refused %d, want 30 and none", asked.Load(), refused.Load())
-	}
+	defer func(original http.RoundTripper) { http.DefaultTransport = original }(http.DefaultTransport)
+	sampletest.EachVendor(t, 10, time.Second, func(t *testing.T, vendor *sampletest.Vendor) {
+		http.DefaultTransport = vendor
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			var clients []*http.Client
+			for _, node := range r.Cluster(3) {
+				clients = append(clients, caller(node, limit))
+			}
+			vendor.Overload(r.T, 10, 1, func(ctx context.Context, i int) { call(ctx, clients[i%3], "http://partner.test/") })
+		})
+	})
 }
 
 // A request that cannot be sent before its deadline fails immediately.

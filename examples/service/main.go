@@ -82,7 +82,7 @@ func run(ctx context.Context, addr, gossip, join string) error {
 	return errors.Join(err, server.Shutdown(drain), node.Close(shutdown))
 }
 
-// service returns the routes: a greeting limited to ten requests per minute for each client,
+// service returns the routes: a greeting limited to an average of ten requests per minute for each client,
 // a report with a daily quota for each customer, metrics, and probes.
 func service(node *stint.Node) (http.Handler, error) {
 	// This trusts no proxy. Behind a load balancer, pass its networks to PerClient too.

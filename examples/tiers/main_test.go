@@ -1,56 +1,56 @@
 package main
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
-	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/sampletest"
 	"github.com/stint-go/stint/rules"
 )
 
+// The numbers in the first comment of rules.yaml hold for parallel requests to three replicas.
 func TestTiers(t *testing.T) {
-	node, err := stint.Open(stint.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer node.Close(context.Background())
-	live, err := rules.Open(node, "rules.yaml", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h, err := service(node, live)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, tt := range []struct {
-		name, path, key string
-		times, passed   int
-	}{
-		{"by address, free", "/", "", 10, 5},
-		{"an unknown key, free", "/", "key-of-somebody", 10, 5},
-		{"a key that pays", "/", "key-of-acme", 60, 50},
-		{"a search costs three", "/search", "key-of-another", 10, 1},
-	} {
-		passed := 0
-		for range tt.times {
-			r := httptest.NewRequest("GET", tt.path, nil)
-			if tt.key != "" {
-				r.Header.Set("X-Api-Key", tt.key)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		midnight := time.Now().Add(24 * time.Hour)
+		time.Sleep(time.Until(midnight) - 22*time.Minute)
+		var replicas []http.Handler
+		for _, node := range r.Cluster(3) {
+			live, err := rules.Open(node, "rules.yaml", nil)
+			if err != nil {
+				r.Fatal(err)
 			}
-			w := httptest.NewRecorder()
-			h.ServeHTTP(w, r)
-			switch w.Code {
-			case http.StatusOK:
-				passed++
-			case http.StatusTooManyRequests:
-			default:
-				t.Fatalf("%s: status %d: %s", tt.name, w.Code, w.Body)
+			h, err := service(node, live)
+			if err != nil {
+				r.Fatal(err)
+			}
+			replicas = append(replicas, h)
+		}
+		expect := func(what string, want int, path, key string) {
+			got := sampletest.CountStatus(http.StatusOK, replicas, 60, func() *http.Request {
+				req := httptest.NewRequest("GET", path, nil)
+				req.Header.Set("X-Api-Key", key)
+				return req
+			})
+			if got != want {
+				r.Errorf("%s: %d of 60 passed, want %d", what, got, want)
 			}
 		}
-		if passed != tt.passed {
-			t.Errorf("%s: %d of %d passed, want %d", tt.name, passed, tt.times, tt.passed)
+
+		expect("by address, free", 5, "/", "")
+		expect("an unknown key, free", 5, "/", "key-of-somebody")
+		expect("a search costs three", 1, "/search", "key-of-another")
+		time.Sleep(50 * time.Second)
+		expect("later in the same minute", 0, "/", "")
+
+		for range 20 {
+			expect("a key that pays", 50, "/", "key-of-acme")
+			time.Sleep(61 * time.Second)
 		}
-	}
+		expect("after 1,000 in a day", 0, "/", "key-of-acme")
+		time.Sleep(time.Until(midnight) + time.Second)
+		expect("the next day", 50, "/", "key-of-acme")
+	})
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
 	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/sampletest"
 	"github.com/stint-go/stint/rules"
 	"github.com/stint-go/stint/stinttest"
 )
@@ -119,4 +121,20 @@ func TestRulesFileOverrideInheritsNoOptions(t *testing.T) {
 	if own := set.Limits()[1]; own.Name != "search[acme]" || own.Mode != stint.Shared || own.Ban != 0 {
 		t.Errorf("the override is %v", own)
 	}
+}
+
+func TestCommentedRulesFileAllowsFiveLogins(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		var replicas []http.Handler
+		for _, node := range r.Cluster(3) {
+			live, err := rules.Open(node, root+"/rules/testdata/example.yaml", nil)
+			must(r.T, err)
+			limited, err := rules.Middleware(node, live, nil, httplimit.Options{})
+			must(r.T, err)
+			replicas = append(replicas, limited(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })))
+		}
+		if got := sampletest.Guesses(replicas, "/login"); got != 5 {
+			r.Errorf("%d guesses were checked, want 5", got)
+		}
+	})
 }
