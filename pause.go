@@ -1,8 +1,6 @@
 package stint
 
 import (
-	"context"
-
 	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
@@ -93,31 +91,4 @@ func (l *Limiter) pausedModel(base Limit, layer replica.Layer, hash uint64, rate
 		return base
 	}
 	return model
-}
-
-// beginOverride makes [Limiter.awaitOverride] wait for a key until end is called.
-func (s *limitState) beginOverride(hash uint64) (end func()) {
-	done := make(chan struct{})
-	s.overrideWrites.Store(hash, done)
-	return func() {
-		s.overrideWrites.CompareAndDelete(hash, done)
-		close(done)
-	}
-}
-
-// awaitOverride waits until the override that the engine has recorded for a key decides its takes. The record appears
-// first, and the table and the key's owner follow. A customer's parallel first requests would otherwise find their
-// plan set, and be denied by a limit of zero.
-//
-// A Store that sets the same override from within its own call must pass on that call's context, or it waits for itself.
-func (l *Limiter) awaitOverride(ctx context.Context, hash uint64) {
-	if done, found := l.state.overrideWrites.Load(hash); found {
-		select {
-		case <-done.(chan struct{}):
-		case <-ctx.Done():
-		}
-	}
-	if def, _ := l.node.table.Override(l.state.table, hash, l.node.now()); def == nil {
-		l.node.withEngine(func(int64) {}) // the engine is still applying it, as when it has come from a peer
-	}
 }
