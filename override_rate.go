@@ -109,7 +109,7 @@ func (r *overrideRate) equals(rate Limit) bool {
 	// withDefaults turns any rate without events into Blocked, and any unmetered one into Unlimited. A malformed
 	// one would then pass for a repetition, and its caller would not get the validation error.
 	metered := rate.Events > 0 && rate.Algorithm != Unmetered
-	if !metered && rate != Unlimited() && rate != Blocked() {
+	if !metered && rate != Unlimited() && rate != Blocked() && len(rate.check()) > 0 {
 		return false
 	}
 	return Limit(*r) == rate.withDefaults()

@@ -51,7 +51,7 @@ func (m *limiter) applyRate(ctx context.Context, rule *rule, key string, rate st
 	m.reportMistake("rate", rule.check.limit, func() mistake.Mistake {
 		remedy := "Return a valid rate from Rule.Rate."
 		if errors.Is(err, stint.ErrTooManyOverrides) {
-			remedy = "Raise MaxOverrides (STINT_MAX_OVERRIDES), or make the commonest plan the rule's Limit."
+			remedy = "Raise MaxOverrides (STINT_MAX_OVERRIDES), or make the free or lowest common plan the rule's Limit."
 		}
 		return mistake.Mistake{Cause: fmt.Sprintf("a caller's own rate is not enforced: %v", err), Remedy: remedy}
 	})

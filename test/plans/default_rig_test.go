@@ -30,6 +30,8 @@ type trio struct {
 	setup
 	nodes []*stint.Node
 
+	maxOverrides int // 0 for the default
+
 	redis      *redistest.VirtualClient // nil unless the mode is strict
 	redisDown  atomic.Bool
 	redisCalls atomic.Int64
@@ -48,16 +50,20 @@ func redisFor(t *testing.T, s setup) *redistest.VirtualClient {
 
 // runTrio calls f with new nodes and an empty Redis, at 00:01 UTC on 1 January.
 func runTrio(t *testing.T, s setup, redis *redistest.VirtualClient, f func(*trio)) {
+	(&trio{setup: s, redis: redis}).run(t, f)
+}
+
+func (c *trio) run(t *testing.T, f func(*trio)) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		c := &trio{Rig: r, setup: s, redis: redis}
-		if redis != nil {
-			c.must(redis.Flush())
+		c.Rig = r
+		if c.redis != nil {
+			c.must(c.redis.Flush())
 		}
 		time.Sleep(time.Minute)
 		for i := range 3 {
 			c.nodes = append(c.nodes, c.open(i, 0))
 		}
-		if s.gossip {
+		if c.gossip {
 			c.AwaitCluster(c.nodes...)
 		}
 		f(c)
@@ -78,7 +84,7 @@ func (c *trio) open(host, seed int) *stint.Node {
 			cfg.Join = []string{nodetest.Addr(seed)}
 		}
 	}
-	cfg.Logger = c.logger()
+	cfg.Logger, cfg.MaxOverrides = c.logger(), c.maxOverrides
 	if c.redis != nil {
 		store, err := strict.New(trioClient{c.redis, c}, nil)
 		c.must(err)
