@@ -108,3 +108,17 @@ func TestSuspensionDuringADisputeHasExceptions(t *testing.T) {
 		})
 	}
 }
+
+func TestLaterDryRunLiftsNoSuspension(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		s := &suspendedService{node: r.Standalone()}
+		enforced := Rule{Limit: stint.PerHour(10).WithName("api"), Rate: func(*http.Request) (stint.Limit, bool) { return s.plan, true }}
+		trial := Rule{Limit: stint.PerHour(10).WithName("trial"), Rate: enforced.Rate, DryRun: true}
+		s.handler = Must(s.node, Options{Rules: []Rule{enforced, trial}})(http.NotFoundHandler())
+		s.send(stint.PerHour(300))
+		s.send(stint.PerHour(600)) // starts a dispute under both rules
+		if got := s.send(stint.Blocked()); got.Code != http.StatusTooManyRequests {
+			r.Errorf("got %d, want 429", got.Code)
+		}
+	})
+}

@@ -103,6 +103,24 @@ func TestResetIsFinal(t *testing.T) {
 	})
 }
 
+// Without gossip, only Redis can show the replica that has lowered a plan that another has reset the key.
+func TestResetIsFinalUnderAPausedDefault(t *testing.T) {
+	products := []*product{paidOnly, uncapped}
+	setup{mode: stint.Strict}.run(t, products, func(s *service) {
+		var lapses []lapse
+		for _, p := range products {
+			lapses = append(lapses, lapse{customer: customer{product: p, id: "acme"}, used: 40, unpaid: stint.PerDay(10)})
+		}
+		s.lower(lapses)
+		for _, l := range lapses {
+			s.send(l.customer, l.paid, 1, reset, 0)
+			if got := s.send(l.customer, l.paid, 0, request, 1); got.left != 49 {
+				s.Errorf("%s: got %+v, want 49 left", l.limit, got)
+			}
+		}
+	})
+}
+
 // A node's table remembers only its latest resets, which can all be those of logins.
 func TestOtherResetsChangeNothing(t *testing.T) {
 	setup{mode: stint.Shared}.run(t, twoPlans, func(s *service) {
