@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/httplimit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/sampletest"
@@ -70,30 +69,34 @@ func TestTightenAnOwnerLimitExactly(t *testing.T) {
 	})
 }
 
-// The canary's slower link would make it the donor, and it has not refilled what the caller has used.
+// The canary has not refilled what the caller has used. If it were running, it would be the donor in some of the joins.
 func TestRollBackACanary(t *testing.T) {
-	stable, mistaken := stint.PerMinute(100).WithName("api"), stint.PerDay(100).WithName("api")
-	nodetest.Run(t, func(r *nodetest.Rig) {
-		nodes := r.Cluster(3)
-		canary := nodes[2]
-		nodes[1].Limiter(stable)
-		canary.Limiter(mistaken)
-		nodes[0].Limiter(stable).AllowN("ann", 90)
-		time.Sleep(70 * time.Second)
-		nodes[0].AllowN("ann", stable, 10)
-		r.Net.SetFaultsBetween(nodetest.IP(2), nodetest.IP(3), memnet.Faults{Delay: 10 * time.Millisecond})
+	for range 12 {
+		nodetest.Run(t, rollBackACanary)
+	}
+}
 
-		canary.Stop()
-		r.AwaitCluster(nodes[:2]...)
-		nodes[2] = r.Open(r.Config(3))
-		must(r.T, nodes[2].Ready(r.Context()))
+func rollBackACanary(r *nodetest.Rig) {
+	stable, mistaken := stint.PerSecond(10).WithBurst(100).WithName("api"), stint.PerDay(100).WithName("api")
+	nodes := r.Cluster(3)
+	canary := nodes[2]
+	nodes[1].Limiter(stable)
+	canary.Limiter(mistaken)
+	nodes[0].Limiter(stable).AllowN("ann", 100)
+	start := time.Now()
+	time.Sleep(3 * time.Second)
 
-		for _, node := range nodes {
-			if left := node.Limiter(stable).Peek("ann").Remaining; left < 90 || left > 95 {
-				r.Errorf("%s has %d remaining, want 90 and its refill", node.Name(), left)
-			}
+	canary.Stop()
+	r.AwaitCluster(nodes[:2]...)
+	nodes[2] = r.Open(r.Config(3))
+	must(r.T, nodes[2].Ready(r.Context()))
+
+	want := int64(10 * time.Since(start).Seconds())
+	for _, node := range nodes {
+		if left := node.Limiter(stable).Peek("ann").Remaining; left < want-1 || left > want+1 {
+			r.Errorf("%s has %d remaining, want %d", node.Name(), left, want)
 		}
-	})
+	}
 }
 
 func TestOnlySkipFreesACustomerWithAPlan(t *testing.T) {
