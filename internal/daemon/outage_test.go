@@ -23,21 +23,22 @@ func (s failingSlots) Renew(ctx context.Context, _ stint.HoldID, _ time.Duration
 	return s.Ping(ctx)
 }
 
+func nodeInOutage(t *testing.T, limits ...stint.Limit) *stint.Node {
+	node, err := stint.Open(stint.Config{Strict: failingSlots{nodetest.FailingStore(errors.New("down"))}, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { node.Close(nodetest.Canceled()) })
+	for _, l := range limits {
+		node.Limiter(l)
+	}
+	return node
+}
+
 // A denial blames the limiter exactly if a policy has failed closed, whether that is the limit's or the client's.
 func TestReasonOfADenialInAnOutage(t *testing.T) {
 	quota, slots := stint.PerDay(1).WithName("quota"), stint.Concurrent(1).WithName("slots")
 	other := stint.PerDay(9).WithName("other")
-	openNode := func(t *testing.T, limits ...stint.Limit) *stint.Node {
-		node, err := stint.Open(stint.Config{Strict: failingSlots{nodetest.FailingStore(errors.New("down"))}, Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { node.Close(nodetest.Canceled()) })
-		for _, l := range limits {
-			node.Limiter(l)
-		}
-		return node
-	}
 	connect := func(t *testing.T, daemon http.Handler, cfg client.Config) *client.Client {
 		server := httptest.NewServer(daemon)
 		t.Cleanup(server.Close)
@@ -65,17 +66,17 @@ func TestReasonOfADenialInAnOutage(t *testing.T) {
 					var taker stint.Taker
 					switch {
 					case failure == "own store":
-						taker = openNode(t)
+						taker = nodeInOutage(t)
 						for i, rule := range rules {
 							options.Rules[i].Limit = strict(rule.Limit)
 						}
 					case failure == "daemon's store":
-						d := New(openNode(t, strict(quota), strict(slots), other), slog.New(slog.DiscardHandler))
+						d := New(nodeInOutage(t, strict(quota), strict(slots), other), slog.New(slog.DiscardHandler))
 						taker = connect(t, d.Handler(), client.Config{})
 					case policy == stint.FailClosed:
 						taker = connect(t, down, client.Config{Failure: client.FailClosed})
 					default:
-						taker = connect(t, down, client.Config{Failure: client.FailLocal, Local: openNode(t)})
+						taker = connect(t, down, client.Config{Failure: client.FailLocal, Local: nodeInOutage(t)})
 					}
 
 					// If the first request is allowed, a second one runs inside it, and finds the limit used up.
@@ -90,6 +91,24 @@ func TestReasonOfADenialInAnOutage(t *testing.T) {
 					}
 				})
 			}
+		}
+	}
+}
+
+// A limit that is zero or unlimited does not show the failure policy of its plans.
+func TestReasonInAnOutageUnderAPausedDefault(t *testing.T) {
+	for _, base := range []stint.Limit{stint.PerDay(0), stint.Unlimited(), stint.PerDay(1)} {
+		base = base.WithName("calls").WithMode(stint.Strict).WithOnFailure(stint.FailClosed)
+		node := nodeInOutage(t)
+		rule := httplimit.Rule{Limit: base, Rate: func(*http.Request) (stint.Limit, bool) { return stint.PerDay(2), true }}
+		handler := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{rule}})(http.NotFoundHandler())
+		if base.Events > 0 {
+			node.Limiter(stint.Unlimited().WithName("calls")) // the off switch
+		}
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+		if w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), "temporarily unavailable") {
+			t.Errorf("under %v: got %d %s", base, w.Code, w.Body)
 		}
 	}
 }
