@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,7 +41,7 @@ var quotaKinds = []quotaKind{
 
 // A planSource returns the middleware of a service in which acme has the paid rate under the limit
 // quota, and other callers have the free rate.
-type planSource func(t *testing.T, node *stint.Node, free, paid stint.Limit) func(http.Handler) http.Handler
+type planSource func(t *testing.T, node *stint.Node, free, paid stint.Limit, options httplimit.Options) func(http.Handler) http.Handler
 
 var planSources = map[string]planSource{"Rule.Rate": plansByRate, "SetOverride": plansByOverride, "tiers": plansByTiers}
 
@@ -51,7 +52,7 @@ func quotaRules(free stint.Limit) (user, quota httplimit.Rule) {
 	return user, quota
 }
 
-func plansByRate(_ *testing.T, node *stint.Node, free, paid stint.Limit) func(http.Handler) http.Handler {
+func plansByRate(_ *testing.T, node *stint.Node, free, paid stint.Limit, options httplimit.Options) func(http.Handler) http.Handler {
 	user, quota := quotaRules(free)
 	quota.Rate = func(r *http.Request) (stint.Limit, bool) {
 		if name, _, _ := r.BasicAuth(); name == "acme" {
@@ -59,18 +60,20 @@ func plansByRate(_ *testing.T, node *stint.Node, free, paid stint.Limit) func(ht
 		}
 		return free, true
 	}
-	return httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{user, quota}})
+	options.Rules = []httplimit.Rule{user, quota}
+	return httplimit.Must(node, options)
 }
 
-func plansByOverride(t *testing.T, node *stint.Node, free, paid stint.Limit) func(http.Handler) http.Handler {
+func plansByOverride(t *testing.T, node *stint.Node, free, paid stint.Limit, options httplimit.Options) func(http.Handler) http.Handler {
 	user, quota := quotaRules(free)
 	if err := node.SetOverride(t.Context(), quota.Key.For("acme"), quota.Limit, paid, time.Time{}); err != nil {
 		t.Fatal(err)
 	}
-	return httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{user, quota}})
+	options.Rules = []httplimit.Rule{user, quota}
+	return httplimit.Must(node, options)
 }
 
-func plansByTiers(t *testing.T, node *stint.Node, free, paid stint.Limit) func(http.Handler) http.Handler {
+func plansByTiers(t *testing.T, node *stint.Node, free, paid stint.Limit, options httplimit.Options) func(http.Handler) http.Handler {
 	set, err := rules.Parse("rules.yaml", fmt.Appendf(nil, `caller: user
 limits: {user: 1000000/min, quota: %v}
 tiers: {free: [%v], paid: [user, quota]}
@@ -80,7 +83,7 @@ routes: {default: {limits: [tier], cost: %d}}`, paid, free, requestCost))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return rulesMiddleware(t, node, set, httplimit.Options{})
+	return rulesMiddleware(t, node, set, options)
 }
 
 // A drill is an operator who follows one section of the runbook at a new service, in virtual time.
@@ -92,6 +95,8 @@ type drill struct {
 	log      strings.Builder // of the page
 	commands []string        // of the section
 	covered  []string        // the commands that the drill has selected
+
+	limitsOff atomic.Bool // the result of Options.Skip
 }
 
 func newDrill(t *testing.T, plans string, quota quotaKind, commands []string) *drill {
@@ -103,9 +108,10 @@ func newDrill(t *testing.T, plans string, quota quotaKind, commands []string) *d
 		return l
 	}
 	node := stinttest.Node(t)
-	limited := planSources[plans](t, node, rate(freeQuota, quota.freeOptions), rate(paidQuota, quota.paidOptions))
-	service := limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	d := &drill{onCall: &onCall{T: t, node: node, service: service}, plans: plans, quota: quota, commands: commands}
+	d := &drill{onCall: &onCall{T: t, node: node}, plans: plans, quota: quota, commands: commands}
+	options := httplimit.Options{Skip: func(*http.Request) bool { return d.limitsOff.Load() }}
+	limited := planSources[plans](t, node, rate(freeQuota, quota.freeOptions), rate(paidQuota, quota.paidOptions), options)
+	d.service = limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	page, err := statuspage.Handler(node, statuspage.Options{IsAdmin: everyone, Logger: slog.New(slog.NewTextHandler(&d.log, nil))})
 	if err != nil {
 		t.Fatal(err)

@@ -21,6 +21,7 @@ var runbookDrills = map[string][]func(*drill){
 	"Block a caller":                    {drillBlock},
 	"Find heavy callers":                {drillHeavyCallers},
 	"Stop a rotating crawler":           {drillCrawler},
+	"Stop denying in an emergency":      {drillEmergency},
 	"Check the cluster":                 {drillDoctor},
 }
 
@@ -198,6 +199,18 @@ func drillHeavyCallers(d *drill) {
 	if listed := strings.Contains(out, "acme 2000 2000"); listed == (d.plans == "tiers") {
 		d.Errorf("want acme listed, unless its plan is a tier: %s", out)
 	}
+}
+
+func drillEmergency(d *drill) {
+	d.consume(1000)
+	d.run(true, "ban --limit user --key acme --for 1h")
+	d.exhaust(0)
+	d.limitsOff.Store(true)
+	d.consume(2 * paidQuota)
+	d.follow("bans", "acme")
+	d.run(true, "unban --limit user --key acme")
+	d.limitsOff.Store(false)
+	d.exhaust(paidQuota - 1000)
 }
 
 func drillDoctor(d *drill) {
