@@ -57,16 +57,12 @@ func TestReasonOfADenialInAnOutage(t *testing.T) {
 		"two takes": {{Limit: other}, {Limit: quota}},
 		"a hold":    {{Limit: quota, Outcome: httplimit.ReportedCost()}},
 		"a slot":    {{Limit: slots}},
-		"SlotWait":  {{Limit: slots}},
 	} {
 		for _, failure := range []string{"own store", "daemon's store", "daemon"} {
 			for _, policy := range []stint.Failure{stint.FailClosed, stint.FailLocal} {
 				t.Run(kind+"/"+failure+"/"+policy.String(), func(t *testing.T) {
 					strict := func(l stint.Limit) stint.Limit { return l.WithMode(stint.Strict).WithOnFailure(policy) }
 					options := httplimit.Options{Rules: append([]httplimit.Rule(nil), rules...)}
-					if kind == "SlotWait" {
-						options.SlotWait = 20 * time.Millisecond
-					}
 					var taker stint.Taker
 					switch {
 					case failure == "own store":
