@@ -54,19 +54,22 @@ func nestedBan(node *stint.Node, mux http.Handler) http.Handler {
 }
 
 func TestOnlyAFloodIsBanned(t *testing.T) {
-	t.Run("32 workers", func(t *testing.T) { nodetest.Run(t, func(r *nodetest.Rig) { testOnlyAFloodIsBanned(r, 32) }) })
-	t.Run("48 workers", func(t *testing.T) {
-		testkit.Long(t)
-		nodetest.Run(t, func(r *nodetest.Rig) { testOnlyAFloodIsBanned(r, 48) })
-	})
+	for _, c := range []struct{ workers, minutes int64 }{{32, 2}, {32, 15}, {48, 15}} {
+		t.Run(fmt.Sprintf("%d workers for %d minutes", c.workers, c.minutes), func(t *testing.T) {
+			if c.minutes > 2 {
+				testkit.Long(t)
+			}
+			nodetest.Run(t, func(r *nodetest.Rig) { testOnlyAFloodIsBanned(r, c.workers, c.minutes) })
+		})
+	}
 }
 
-func testOnlyAFloodIsBanned(r *nodetest.Rig, workers int) {
+func testOnlyAFloodIsBanned(r *nodetest.Rig, workers, minutes int64) {
 	b, start := newBalancer(r, nestedBan), time.Now()
 	var clients sync.WaitGroup
 	repeat := func(request func() (pause time.Duration)) {
 		clients.Go(func() {
-			for time.Since(start) < 15*time.Minute {
+			for time.Since(start) < time.Duration(minutes)*time.Minute {
 				time.Sleep(request())
 			}
 		})
@@ -104,14 +107,14 @@ func testOnlyAFloodIsBanned(r *nodetest.Rig, workers int) {
 	})
 	clients.Wait()
 
-	if workerBanned.Load() > 0 || workerServed.Load() < 1500 || workerServed.Load() > 1610 {
+	if workerBanned.Load() > 0 || workerServed.Load() < 100*minutes || workerServed.Load() > 100*minutes+110 {
 		r.Errorf("the workers met a ban %d times and were served %d times, want no ban, and 100 a minute after their burst", workerBanned.Load(), workerServed.Load())
 	}
 	if bystanderDenied.Load() > 0 {
 		r.Errorf("the bystander was denied %d times", bystanderDenied.Load())
 	}
-	if floodBannedSeconds.Load() < 880 || floodServed.Load() > 250 {
-		r.Errorf("the flood was banned for %d of 900 s and served %d times, want two short bursts", floodBannedSeconds.Load(), floodServed.Load())
+	if floodBannedSeconds.Load() < 60*minutes-20 || floodServed.Load() > 250 {
+		r.Errorf("the flood was banned for %d s and served %d times, want only a short burst before each ban", floodBannedSeconds.Load(), floodServed.Load())
 	}
 	for _, node := range r.Nodes {
 		if problems := node.Problems(); len(problems) > 0 {

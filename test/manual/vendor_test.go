@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/sampletest"
 )
@@ -34,6 +35,7 @@ func TestWaitAllKeepsWithinTheVendorsMinute(t *testing.T) {
 }
 
 func TestWaitAllKeepsWithinTheVendorsDay(t *testing.T) {
+	testkit.Long(t)
 	for _, c := range []struct {
 		name     string
 		start    time.Duration // before midnight
