@@ -51,7 +51,24 @@ func (t *Table) refundLog(s *shard, e *entry, l *Limit, v *version, now, takenAt
 			t.spillLocked(s, row{l, e.hash, Row{N: -part.N, Start: part.At}})
 		}
 	}
+	if toSend > 0 {
+		t.markSpilledRefundLocked(s, v, toSend, t.remainingLocked(s, e, v, now))
+	}
 	return n
+}
+
+// markSpilledRefundLocked requests a flush if a spilled refund of n events, which leaves left events in the
+// key's budget, is urgent. No entry's delta shows that refund, so peers would otherwise deny the key until
+// the next sync.
+//
+// Small refunds add up, as they do in a bucket's delta. An entry has no room for their sum, so it covers the
+// whole shard. That can only make a flush earlier.
+func (t *Table) markSpilledRefundLocked(s *shard, v *version, n, left int64) {
+	s.side.spilledRefunds = saturate.Add(s.side.spilledRefunds, n)
+	if t.isUrgent(v, -s.side.spilledRefunds, left) {
+		t.urgent.set(s.index)
+		t.requestFlush()
+	}
 }
 
 // refundTime returns the time of the events that a refund at the given time removes first. Those are the
