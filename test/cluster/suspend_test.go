@@ -332,3 +332,20 @@ func TestSlowNodesUsageAfterMidnightCounts(t *testing.T) {
 		m.checkLeft(200)
 	})
 }
+
+// Cluster time must slew over the small step. A jump would carry the usage into the next hour.
+func TestSmallStepAfterSuspendCarriesNoUsage(t *testing.T) {
+	withMachines(t, 1, "1000/h algorithm=fixed-window", func(m *machines) {
+		m.start()
+		m.stepAll(11*time.Hour - 10*time.Second)
+		time.Sleep(time.Second)
+		m.use(0, 900)
+
+		m.stepAll(20 * time.Second)
+		for range 100 { // an idle node would not read its clock
+			m.nodes[0].Peek("ann", m.limit)
+			time.Sleep(100 * time.Millisecond)
+		}
+		m.checkLeft(1000)
+	})
+}

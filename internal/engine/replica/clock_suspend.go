@@ -17,8 +17,12 @@ import (
 //
 // It has these limitations:
 //   - Buckets, sliding logs, holds and bans follow the monotonic clock, so they stand still.
-//   - A wrong step forward looks the same. If cluster time follows it within a minute, a key gets one budget early.
-//     After the step is undone, no suspend renews a window until the clock is beyond that step, or the node restarts.
+//   - A wrong step forward looks the same. If cluster time follows it within a minute, a key gets one budget early. That
+//     includes a node that loses its peers in that minute. It then runs on its own wall clock, which can also end overrides early.
+//   - After a fast clock is corrected, no suspend renews a window until the clock is beyond its earlier time, or the node restarts.
+//   - A node that starts while cluster time is behind knows the earlier time only from its state file, until it saves that again.
+//     Otherwise the correction looks like a suspend.
+//   - A suspend of up to 30 s still carries usage over.
 //   - A node decides on the old window until cluster time jumps. That takes a sync interval, or about two seconds if
 //     its peers are still suspended.
 //   - If a resumed machine's wall clock is corrected late, usage can still be carried over. That happens if the node first meets
