@@ -128,3 +128,29 @@ func TestRunWaitsForWriter(t *testing.T) {
 		}
 	})
 }
+
+// SECURITY.md promises that second, whenever the file changes.
+func TestRunReloadsWithinASecond(t *testing.T) {
+	for wait := time.Millisecond; wait < 2*time.Second; wait += 100 * time.Millisecond {
+		testkit.Bubble(t, func(t *testing.T) {
+			name := filepath.Join(t.TempDir(), "keys")
+			writeFile(t, name, keyFileText("1", ""))
+			f, err := Read(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			stop := make(chan struct{})
+			go func() {
+				defer close(stop)
+				time.Sleep(wait)
+				writeFile(t, name, keyFileText("12", ""))
+				time.Sleep(time.Second)
+			}()
+			var keys [][]byte
+			NewReloader(f, f.Keys, func(set [][]byte) error { keys = set; return nil }, slog.New(slog.DiscardHandler)).Run(stop)
+			if len(keys) != 2 {
+				t.Errorf("a change after %v was not applied within a second", wait)
+			}
+		})
+	}
+}
