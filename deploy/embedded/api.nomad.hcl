@@ -79,6 +79,10 @@ job "api" {
         ADDR          = ":${NOMAD_PORT_http}"
         INTERNAL_ADDR = ":${NOMAD_PORT_internal}"
 
+        # A restarted task keeps its allocation's ID, so its peers free what they kept for the crashed process.
+        # Do not use the allocation's name or index, which a canary shares with a running allocation.
+        STINT_NAME = "${NOMAD_ALLOC_ID}"
+
         STINT_GOSSIP    = ":${NOMAD_PORT_gossip}"
         STINT_ADVERTISE = "${NOMAD_ADDR_gossip}"
         STINT_JOIN      = "dnssrv+api-peers.service.consul"

@@ -20,6 +20,7 @@ services:
     deploy:
       replicas: 3
     environment:
+      # Do not set STINT_NAME here: all replicas would get the same name.
       STINT_GOSSIP: ":7946"
       STINT_JOIN: dns+api:7946 # the name of this service
       STINT_KEY_FILE: /run/secrets/stint.keys

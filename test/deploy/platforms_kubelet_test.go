@@ -37,16 +37,20 @@ type runningPod struct {
 }
 
 // runPod starts the service with its own address, and the environment and files that spec gives it.
-func (s *sandbox) runPod(t *testing.T, spec podSpec, secrets map[string]map[string]string, namespace, ip string) *runningPod {
+func (s *sandbox) runPod(t *testing.T, spec podSpec, secrets map[string]map[string]string, namespace, name, ip string) *runningPod {
 	root, c := mountVolumes(t, spec, secrets), spec.Containers[0]
 	resolvConf := write(t, filepath.Join(root, "resolv.conf"),
 		fmt.Sprintf("nameserver %s\nsearch %s.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n", coreDNSIP, namespace))
 	cmd := s.command(t, "unshare", "--net", "--mount", "--propagation=private", "sh", "-ec", podScript, "pod", ip, resolvConf, s.service)
 	cmd.Args = append(cmd.Args, c.Args...)
 	for _, e := range c.Env {
-		switch {
-		case e.ValueFrom.FieldRef.FieldPath == "status.podIP":
+		switch field := e.ValueFrom.FieldRef.FieldPath; {
+		case field == "metadata.name":
+			e.Value = name
+		case field == "status.podIP":
 			e.Value = ip
+		case field != "":
+			t.Fatalf("%s comes from the field %s, which this kubelet does not imitate", e.Name, field)
 		case strings.HasPrefix(e.Value, "/"):
 			e.Value = root + e.Value
 		}

@@ -148,8 +148,9 @@ func (c *controller) roll() {
 		live := c.count(func(p *runningPod) bool { return p.exited.IsZero() && slices.Contains(listed, p.ip) })
 		c.sawStaleDNS = c.sawStaleDNS || len(listed) > 0 && live == 0
 		c.started++
+		name := fmt.Sprint(c.deployment.Metadata.Name, "-", c.started)
 		ip := fmt.Sprintf("10.77.%d.%d", c.subnet, c.started)
-		c.pods = append(c.pods, c.runPod(c.t, spec.Template.Spec, c.secrets, c.namespace, ip))
+		c.pods = append(c.pods, c.runPod(c.t, spec.Template.Spec, c.secrets, c.namespace, name, ip))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -114,6 +115,28 @@ func TestComposeKeepsState(t *testing.T) {
 	file, volumes := get[map[string]string](t, api, "environment")["STINT_STATE"], get[[]string](t, api, "volumes")
 	if file != dir+"/stint.state" || !slices.Contains(volumes, dir) {
 		t.Errorf("api: state file %q and volumes %q, want the file on an anonymous volume", file, volumes)
+	}
+}
+
+// A node's name must survive a restart of its container, and no two running replicas may share it.
+func TestServiceNamesItsNodes(t *testing.T) {
+	fields := map[string]string{}
+	deployment := objects(t, deploy+"embedded/kubernetes.yaml")[0]
+	for _, e := range deployment.Spec.Template.Spec.Containers[0].Env {
+		fields[e.Name] = e.ValueFrom.FieldRef.FieldPath
+	}
+	if got := fields["STINT_NAME"]; got != "metadata.name" {
+		t.Errorf("Kubernetes: STINT_NAME comes from the field %q, want the pod's name", got)
+	}
+
+	allocationID := regexp.MustCompile(`(?m)^ *STINT_NAME *= "\$\{NOMAD_ALLOC_ID\}"$`)
+	if !allocationID.MatchString(read(t, deploy+"embedded/api.nomad.hcl")) {
+		t.Error("Nomad: STINT_NAME is not the allocation's ID; a canary would share its name or index")
+	}
+
+	api := get[map[string]map[string]any](t, documents(t, deploy+"embedded/compose.yaml")[0], "services")["api"]
+	if name, set := get[map[string]string](t, api, "environment")["STINT_NAME"]; set {
+		t.Errorf("Compose: all replicas have the name %q", name)
 	}
 }
 
