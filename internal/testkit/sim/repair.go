@@ -110,9 +110,15 @@ func (n *Node) recordRepair(x *exchange) {
 			n.adoptCopy(x, k, copied, v)
 		case v != nil && (v.Lower || v.Higher), !n.skippedAhead(k, copied): // the local copy stays
 		default: // the copies are equal, so the local one now stands for the donor's log records
+			applied := n.book.applied[i]
 			n.adoptCopy(x, k, copied, nil)
 			if v != nil && !k.windows() {
 				n.book.timeError[i] += v.tolerance
+			}
+			// A routine comparison leaves out a short-lived key, whose difference ends by itself. Until then, the
+			// node lacks what only the donor had, such as the takes of a peer that left before their first session.
+			if v == nil && k.bucket() && !n.w.isLongLived(k) {
+				n.book.refilled[i] += float64(max(n.book.applied[i]-applied, 0))
 			}
 		}
 		n.followAppliedNumbers(k, copied.origins)
@@ -136,7 +142,7 @@ func (n *Node) skippedAhead(k *key, copied *keyCopy) bool {
 // made or applied since it requested the snapshot. v is nil if the table has not changed.
 func (n *Node) adoptCopy(x *exchange, k *key, copied *keyCopy, v *verdict) {
 	w, b := n.w, &n.book
-	included := b.applied[k.index]
+	included := b.applied[k.index] - n.droppedBeforeCopy(k, copied)
 	rest, lostOwn := n.ownSince(x, k, copied.origins[n.id].coverage)
 	for origin := range copied.origins {
 		if origin != n.id {
@@ -169,6 +175,21 @@ func (n *Node) adoptCopy(x *exchange, k *key, copied *keyCopy, v *verdict) {
 	b.copiedAt[k.index], b.repaired = w.now, true
 	k.merged = k.merged || !v.exact
 	n.adoptTally(x, k, copied, v, rest)
+}
+
+// droppedBeforeCopy returns the node's usage of a key that a donor's copy may lack although it covers those log records.
+//
+// A node whose clock is hours behind takes events in an old window. Peers that receive them count them in the current
+// one. Once its cluster time has jumped, it drops them from its log as expired, so a peer that asks later never gets them.
+func (n *Node) droppedBeforeCopy(k *key, copied *keyCopy) (dropped int64) {
+	for origin, a := range n.book.accounts {
+		for i, applied := range a.applied {
+			if s := n.w.counters[i]; s.key == k.index && n.w.byID[origin].windowExpired(s) {
+				dropped += max(applied-copied.origins[origin].amounts[i], 0)
+			}
+		}
+	}
+	return dropped
 }
 
 // adoptTally sets the tally of a key to what the winning copy must count. Where that has a margin,

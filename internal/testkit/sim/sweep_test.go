@@ -93,6 +93,16 @@ func TestSeeds(t *testing.T) {
 	t.Logf("%+v", sum)
 }
 
+// In these seeds, repair leaves a node without some usage; see [Node.droppedBeforeCopy] and [Node.recordRepair].
+func TestSeedsWithIncompleteRepair(t *testing.T) {
+	testkit.Long(t)
+	for _, seed := range []uint64{397, 824} {
+		if _, err := checkSeed(seed, traceOutput()); err != nil {
+			reportSeedFailure(t, seed, err)
+		}
+	}
+}
+
 // checkCoverage checks that the seeds together have reached every [Mark], that is, every rare code path.
 func checkCoverage(t *testing.T, s *Stats) {
 	if s.Takes == 0 || s.Denied == 0 {
