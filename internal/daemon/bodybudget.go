@@ -14,7 +14,7 @@ const (
 	sharedBodies = 32 << 20
 )
 
-var errBodyBudget = errors.New("too many large requests in flight: retry, or send smaller ones")
+var errBodyBudget = errors.New("the memory for request bodies is used up")
 
 // withBodyBudget charges the bytes that h reads until it returns, because it may keep them in
 // decoded form.
