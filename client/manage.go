@@ -51,17 +51,21 @@ func (c *Client) Usage(ctx context.Context, key string, l stint.Limit) (stint.Us
 
 // Return refunds up to n events and returns how many it refunded; see [stint.Limiter.Return].
 func (c *Client) Return(ctx context.Context, key string, l stint.Limit, n int64) (int64, error) {
-	var resp api.RefundResponse
-	err := c.call(ctx, http.MethodPost, "/v1/return", newTake(key, l, n), &resp)
-	return resp.Returned, err
+	return c.refund(ctx, "/v1/return", newTake(key, l, n))
 }
 
 // Reset refunds all of key's usage and returns the number of events; see [stint.Limiter.Reset].
 // A daemon with tokens requires the admin token, as it does for bans and overrides.
 func (c *Client) Reset(ctx context.Context, key string, l stint.Limit) (int64, error) {
+	return c.refund(ctx, "/v1/reset", newTake(key, l, 0).Target)
+}
+
+func (c *Client) refund(ctx context.Context, path string, req any) (int64, error) {
 	var resp api.RefundResponse
-	err := c.call(ctx, http.MethodPost, "/v1/reset", newTake(key, l, 0).Target, &resp)
-	return resp.Returned, err
+	if err := c.call(ctx, http.MethodPost, path, req, &resp); err != nil {
+		return 0, err
+	}
+	return resp.Returned, nil
 }
 
 // Ban denies all requests for key for d; see [stint.Limiter.Ban].

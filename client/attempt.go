@@ -1,0 +1,100 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
+)
+
+// A request is one exchange with the daemon, and its terms.
+type request struct {
+	send    func(context.Context) error // may run after the caller has left, so it must not read the caller's context
+	timeout time.Duration
+	probe   bool // see [Client.admitLocked]
+	queues  bool // the daemon may queue it until the caller's deadline
+}
+
+// attempt runs r until it times out, the client closes or the caller leaves, and records the daemon's health.
+//
+// A canceled request shows nothing about that health. If impatient callers canceled every request, a hung daemon would
+// start no backoff, and a recovered one would end none. So the probe, and one other request at a time, outlive their
+// callers. The rest are canceled, or callers who have left would occupy the connections.
+func (c *Client) attempt(caller context.Context, r request) error {
+	c.mu.Lock()
+	if c.closed {
+		c.mu.Unlock()
+		return stint.ErrClosed
+	}
+	c.wg.Add(1)
+	c.mu.Unlock()
+
+	ctx, cancel := context.WithTimeout(c.ctx, r.timeout)
+	run := func() error {
+		defer c.wg.Done()
+		defer cancel()
+		return c.run(ctx, r)
+	}
+	if caller.Done() == nil { // only a shortcut
+		return run()
+	}
+
+	var err error
+	done := make(chan struct{})
+	go func() {
+		err = run()
+		close(done)
+	}()
+	select {
+	case <-done:
+		return err
+	case <-caller.Done():
+	}
+
+	// Before its deadline, a waiter must leave the daemon's queue, or it would consume a turn that nobody uses.
+	queued := r.queues && !errors.Is(caller.Err(), context.DeadlineExceeded)
+	if r.probe || !queued && c.adopt(done) {
+		return caller.Err()
+	}
+	cancel()
+	<-done
+	if errors.Is(err, context.Canceled) {
+		return caller.Err()
+	}
+	return err
+}
+
+// adopt reports whether the request that will close done may outlive its caller, because no other does.
+func (c *Client) adopt(done <-chan struct{}) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.adopted != nil {
+		select {
+		case <-c.adopted:
+		default:
+			return false
+		}
+	}
+	c.adopted = done
+	return true
+}
+
+// maxTries is how often a request is sent to daemons that are shutting down. There is no pause between tries:
+// a daemon's --linger gives the balancer its time, and if there is no other daemon, a pause would only delay callers.
+const maxTries = 5
+
+// run sends r, and records the daemon's health. It repeats only a request that a stopping daemon has declined.
+func (c *Client) run(ctx context.Context, r request) error {
+	start := time.Now()
+	err := r.send(ctx)
+	for try := 1; try < maxTries && api.IsShuttingDown(err); try++ {
+		err = r.send(ctx)
+	}
+	if c.ctx.Err() != nil {
+		return stint.ErrClosed
+	}
+	c.record(start, r.probe, err)
+	return err
+}
