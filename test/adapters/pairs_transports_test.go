@@ -30,7 +30,7 @@ import (
 type pairTransport struct {
 	name  string
 	rpc   bool // a stream's status follows its messages
-	serve func(t *testing.T, node *stint.Node, rules []pairRule, accept func() *flight) pairClient
+	serve func(t *testing.T, taker stint.Taker, rules []pairRule, accept func() *flight) pairClient
 }
 
 // A pairClient sends a request and reads the whole response. It returns nil, errPassword, a
@@ -42,7 +42,13 @@ type deniedFor time.Duration
 
 func (d deniedFor) Error() string { return fmt.Sprint("denied for ", time.Duration(d)) }
 
+// errNoRetry is a 413, or RESOURCE_EXHAUSTED without a delay.
+var errNoRetry = errors.New("refused, with no advice to retry")
+
 func deniedByHeader(h http.Header) error {
+	if h.Get("Retry-After") == "" {
+		return errNoRetry
+	}
 	seconds, err := strconv.Atoi(h.Get("Retry-After"))
 	if err != nil {
 		return fmt.Errorf("reading Retry-After: %w", err)
@@ -131,7 +137,7 @@ func serveInMemory(t *testing.T, s server) *http.Client {
 
 func (s stack) pairTransport() pairTransport { return pairTransport{s.name, false, s.servePair} }
 
-func (s stack) servePair(t *testing.T, node *stint.Node, rules []pairRule, accept func() *flight) pairClient {
+func (s stack) servePair(t *testing.T, taker stint.Taker, rules []pairRule, accept func() *flight) pairClient {
 	handle := func(c call) {
 		f := accept()
 		if f.streams && !f.fails {
@@ -145,7 +151,7 @@ func (s stack) servePair(t *testing.T, node *stint.Node, rules []pairRule, accep
 			c.respond(http.StatusOK, "ok")
 		}
 	}
-	client := serveInMemory(t, s.build(&service{node: node, options: []httplimit.Options{pairHTTPOptions(rules)}, handle: handle}))
+	client := serveInMemory(t, s.build(&service{taker: taker, options: []httplimit.Options{pairHTTPOptions(rules)}, handle: handle}))
 	return func(r pairRequest) error {
 		req, err := http.NewRequest(http.MethodGet, pairURL+item, nil)
 		must(err)
@@ -165,14 +171,16 @@ func (s stack) servePair(t *testing.T, node *stint.Node, rules []pairRule, accep
 			return errPassword
 		case http.StatusTooManyRequests:
 			return deniedByHeader(resp.Header)
+		case http.StatusRequestEntityTooLarge:
+			return errNoRetry
 		}
 		return errors.New(resp.Status)
 	}
 }
 
-func servePairConnect(t *testing.T, node *stint.Node, rules []pairRule, accept func() *flight) pairClient {
+func servePairConnect(t *testing.T, taker stint.Taker, rules []pairRule, accept func() *flight) pairClient {
 	type empty = emptypb.Empty
-	limit := connect.WithInterceptors(connectlimit.Must(node, pairHTTPOptions(rules)))
+	limit := connect.WithInterceptors(connectlimit.Must(taker, pairHTTPOptions(rules)))
 	failure := func() error { return connect.NewError(connect.CodeUnauthenticated, errPassword) }
 	mux := http.NewServeMux()
 	mux.Handle(unaryMethod, connect.NewUnaryHandlerSimple(unaryMethod, func(ctx context.Context, m *empty) (*empty, error) {
@@ -245,8 +253,8 @@ func pairGRPCService(accept func() *flight) *grpc.ServiceDesc {
 	}
 }
 
-func servePairGRPC(t *testing.T, node *stint.Node, rules []pairRule, accept func() *flight) pairClient {
-	limit, err := grpclimit.New(node, pairGRPCOptions(rules))
+func servePairGRPC(t *testing.T, taker stint.Taker, rules []pairRule, accept func() *flight) pairClient {
+	limit, err := grpclimit.New(taker, pairGRPCOptions(rules))
 	must(err)
 	server := grpc.NewServer(grpc.UnaryInterceptor(limit.Unary), grpc.StreamInterceptor(limit.Stream))
 	desc, ln := pairGRPCService(accept), bufconn.Listen(pipeSize)
@@ -279,6 +287,8 @@ func servePairGRPC(t *testing.T, node *stint.Node, rules []pairRule, accept func
 			return errPassword
 		case code == codes.ResourceExhausted && hasWait:
 			return deniedFor(wait)
+		case code == codes.ResourceExhausted:
+			return errNoRetry
 		}
 		return err
 	}

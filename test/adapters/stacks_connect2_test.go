@@ -46,11 +46,11 @@ func buildConnect2(s *service) server {
 	return &http.Server{Handler: mux}
 }
 
-func servePairConnect2(t *testing.T, node *stint.Node, rules []pairRule, accept func() *flight) pairClient {
+func servePairConnect2(t *testing.T, taker stint.Taker, rules []pairRule, accept func() *flight) pairClient {
 	unary := connect.Spec{Procedure: unaryMethod}
 	streaming := connect.Spec{Procedure: streamMethod, StreamType: connect.StreamTypeServer}
 	work := func(ctx context.Context) error { return accept().work(ctx, errConnect2Password) }
-	rpc := connect.NewServer(connect2limit.Must(node, pairHTTPOptions(rules)))
+	rpc := connect.NewServer(connect2limit.Must(taker, pairHTTPOptions(rules)))
 	rpc.Register(connect2Method(unary, work), connect2Method(streaming, work))
 	mux := http.NewServeMux()
 	connecthttp.Mount(mux, rpc)

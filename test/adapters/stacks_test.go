@@ -2,6 +2,7 @@ package adapters
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -50,6 +51,7 @@ type server interface {
 // middleware recovers from panics, and stores the User header as "user" and in an account as "account".
 type service struct {
 	node    *stint.Node
+	taker   stint.Taker                     // replaces node, if set
 	options []httplimit.Options             // mounted with Must, outermost first
 	wrapped func(http.Handler) http.Handler // mounted with Wrap, if set
 	global  bool                            // limiters are mounted on the router, not on each route
@@ -131,7 +133,7 @@ func must(err error) {
 // limiters returns s's middleware in a framework's type.
 func limiters[M any](s *service, mount func(stint.Taker, httplimit.Options) M, wrap func(func(http.Handler) http.Handler) M) (all []M) {
 	for _, options := range s.options {
-		all = append(all, mount(s.node, options))
+		all = append(all, mount(cmp.Or(s.taker, stint.Taker(s.node)), options))
 	}
 	if s.wrapped != nil {
 		all = append(all, wrap(s.wrapped))
