@@ -30,27 +30,26 @@ func (c *Client) attempt(caller context.Context, r request) error {
 	}
 	c.wg.Add(1)
 	c.mu.Unlock()
+	defer c.wg.Done()
 
 	ctx, cancel := context.WithTimeout(c.ctx, r.timeout)
-	run := func() error {
-		defer c.wg.Done()
+	left := caller.Done()
+	if left == nil { // only a shortcut
 		defer cancel()
 		return c.run(ctx, r)
-	}
-	if caller.Done() == nil { // only a shortcut
-		return run()
 	}
 
 	var err error
 	done := make(chan struct{})
-	go func() {
-		err = run()
+	c.start(func() {
+		err = c.run(ctx, r)
+		cancel()
 		close(done)
-	}()
+	})
 	select {
 	case <-done:
 		return err
-	case <-caller.Done():
+	case <-left:
 	}
 
 	// Before its deadline, a waiter must leave the daemon's queue, or it would consume a turn that nobody uses.
@@ -97,4 +96,34 @@ func (c *Client) run(ctx context.Context, r request) error {
 	}
 	c.record(start, r.probe, err)
 	return err
+}
+
+// idleTime is how long a goroutine waits to be reused. A new one must first grow its stack, which costs a sixth of a request.
+const idleTime = 100 * time.Millisecond
+
+// start runs job on another goroutine, for which Close waits. The caller must keep Close from returning meanwhile:
+// it holds c.mu while the client is open, or counts in c.wg.
+func (c *Client) start(job func()) {
+	select {
+	case c.jobs <- job:
+	default: // no goroutine is idle
+		c.wg.Go(func() { c.work(job) })
+	}
+}
+
+// work runs job, and then further jobs until it is idle.
+func (c *Client) work(job func()) {
+	idle := time.NewTimer(idleTime)
+	defer idle.Stop()
+	for {
+		job()
+		idle.Reset(idleTime)
+		select {
+		case job = <-c.jobs:
+		case <-idle.C:
+			return
+		case <-c.ctx.Done():
+			return
+		}
+	}
 }

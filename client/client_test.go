@@ -235,7 +235,7 @@ func TestConfigFaults(t *testing.T) {
 }
 
 func TestIdleSendersKeepTheBoundOnRequests(t *testing.T) {
-	for _, pause := range []time.Duration{time.Millisecond, senderIdleTime, 2 * senderIdleTime} {
+	for _, pause := range []time.Duration{time.Millisecond, idleTime, 2 * idleTime} {
 		testkit.Bubble(t, func(t *testing.T) {
 			f := daemon(t)
 			f.gate = make(chan struct{})
