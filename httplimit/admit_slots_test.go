@@ -50,6 +50,31 @@ func TestSlotLastsAsLongAsTheHandler(t *testing.T) {
 	})
 }
 
+// forgetful is a node that loses its holds, as one does whose process was frozen until they expired.
+type forgetful struct{ *stint.Node }
+
+func (n forgetful) Hold(ctx context.Context, key string, l stint.Limit, events int64, _ time.Duration) (*stint.Hold, error) {
+	return n.Node.Hold(ctx, key, l, events, time.Second)
+}
+
+func TestFailedRenewalNamesTheLimitAndTheEffect(t *testing.T) {
+	for _, expires := range []bool{true, false} {
+		testkit.Bubble(t, func(t *testing.T) {
+			log, node := defaultLog(t), alone(t)
+			var taker stint.Taker = node
+			if expires {
+				taker = forgetful{node}
+			}
+			limit := Must(taker, Options{Rules: []Rule{{Limit: stint.Concurrent(1).WithName("jobs")}}})
+			get(limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(slotTTL) })))
+			const want = `msg="renewing a request's concurrency slot failed" limit=jobs effect="once the slot has expired`
+			if got := log.String(); strings.Contains(got, want) != expires || !expires && got != "" {
+				t.Errorf("the slot expires: %t; got the log %q", expires, got)
+			}
+		})
+	}
+}
+
 // "How are WebSockets and streams counted?" in docs/reference/http.md.
 func TestHijackedConnectionKeepsItsSlotOnlyWhileTheHandlerRuns(t *testing.T) {
 	hijacked, mayReturn, returned := make(chan struct{}), make(chan struct{}), make(chan struct{})
