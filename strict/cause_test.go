@@ -50,6 +50,18 @@ func wantCause(t *testing.T, e *stint.StoreError, want stint.Cause, unknown bool
 	}
 }
 
+func TestFullServerIsNotBlamedOnTLSAlone(t *testing.T) {
+	r := redistest.Start(t)
+	healthy := open(t, r, nil)
+	comesBack(t, healthy)
+	r.Do("CONFIG", "SET", "maxclients", "1")
+	err := failing(t, open(t, r, nil), 20*time.Second)
+	if text := err.Error(); !strings.Contains(text, "maxclients") {
+		t.Errorf("got %q, want the setting that refuses the connection", text)
+	}
+	take(t, healthy, "bob", anyLimit, 1)
+}
+
 func TestCauseRefused(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
