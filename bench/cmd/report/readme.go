@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"math"
 
 	"github.com/stint-go/stint/bench/internal/result"
@@ -63,6 +64,11 @@ func socketHeadline(rows result.Rows) string {
 	return s.ifComplete(text)
 }
 
+// timesAsMuch states a ratio to one decimal place, and omits a factor of 1.0.
+func timesAsMuch(ratio float64) string {
+	return strings.TrimPrefix(fmt.Sprintf("%.1f times as much", ratio), "1.0 times ")
+}
+
 // lossesHeadline lists where Stint does worse than redis_rate.
 func lossesHeadline(rows result.Rows) string {
 	s := summary{rows: rows}
@@ -73,10 +79,10 @@ func lossesHeadline(rows result.Rows) string {
 		allowed("shared", "100-allowed"), allowed("shared", "100-most"), allowed("owner", "100-most"),
 		s.value("accuracy", "burst/n=5", "stint", "admitted")/100)
 	three, ten := socketSizes[0].scenario, socketSizes[1].scenario
-	lowRatio := func(size, mode string) float64 { return s.value("socket", size, mode, "ratio-100-cpu") }
+	lowRatio := func(size, mode string) string { return timesAsMuch(s.value("socket", size, mode, "ratio-100-cpu")) }
 	cpu := fmt.Sprintf("- **At [low traffic](docs/reference/sizing.md#how-much-cpu-does-stint-need), Stint needs as much CPU or more.** "+
-		"At 100 requests a second, shared mode adds %.1f times as much as redis_rate, owner mode %.1f times, and strict mode %.1f times.\n"+
-		"  Gossip costs more with each replica: on ten, shared mode adds %.1f times as much.\n",
+		"At 100 requests a second, shared mode adds %s as redis_rate, owner mode %s, and strict mode %s.\n"+
+		"  Gossip costs more with each replica: on ten, shared mode adds %s.\n",
 		lowRatio(three, "shared"), lowRatio(three, "owner"), lowRatio(three, "strict"), lowRatio(ten, "shared"))
 	strict := fmt.Sprintf("- **Strict mode is slower.** At 2,000 requests a second, it adds %s µs to the median latency, where redis_rate adds %s. It also adds %s times as much CPU.\n",
 		s.socket("strict", "added-2000-p50"), s.socket("redis_rate", "added-2000-p50"), s.socket("strict", "ratio-2000-cpu"))
