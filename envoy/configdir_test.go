@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -93,6 +94,32 @@ func TestWatchRootSymlink(t *testing.T) {
 		noError(t, os.Rename(root+"/next", root+"/current"))
 		expectOutcome(t, outcomes, "["+version+"]")
 	}
+}
+
+// Users test their service in a bubble, whose clock stops while any goroutine waits for the kernel.
+func TestWatchInVirtualTime(t *testing.T) {
+	dir := t.TempDir()
+	testkit.Bubble(t, func(t *testing.T) {
+		var active atomic.Pointer[Config]
+		go Watch(t.Context(), dir, nil, WatchOptions{Apply: func(c *Config) error { active.Store(c); return nil }, Logger: slog.New(slog.DiscardHandler)})
+		time.Sleep(time.Minute)
+		putFile(t, dir, "a.yaml", "domain: d")
+		time.Sleep(time.Second)
+		if got := active.Load().Domains(); !slices.Equal(got, []string{"d"}) {
+			t.Errorf("got the domains %q a second after the change, want d", got)
+		}
+	})
+}
+
+// A second reading would define the file's domain twice.
+func TestLoadReadsALinkedFileOnce(t *testing.T) {
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	putFile(t, dir, "b.yaml", "domain: d")
+	noError(t, os.Symlink("b.yaml", filepath.Join(dir, "a.yaml")))
+	noError(t, os.Symlink("b.yaml", filepath.Join(dir, "c.yaml")))
+	noError(t, os.Symlink(dir, link))
+	_, err := Load(link, LoadOptions{})
+	noError(t, err)
 }
 
 func TestReloadWithoutRulesWarns(t *testing.T) {
