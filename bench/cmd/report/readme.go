@@ -2,8 +2,8 @@ package main
 
 import (
 	"fmt"
-	"strings"
 	"math"
+	"strings"
 
 	"github.com/stint-go/stint/bench/internal/result"
 )
