@@ -54,16 +54,33 @@ func (c Config) connection(errs *validate.Errors) api.Client {
 // forWaits returns daemon with its own connections. A waiter occupies one for long, so a few of them
 // would use up the bounded pool, and takes would fail as if the daemon were unavailable.
 func (c Config) forWaits(daemon api.Client) api.Client {
-	if c.HTTP != nil {
-		return daemon
+	if c.HTTP == nil {
+		daemon.HTTP = &http.Client{Transport: unboundedCopy(daemon)}
 	}
-	// Clone would offer HTTP/2 in a TLS configuration, whose presence turns HTTP/2 off.
+	return daemon
+}
+
+// forLongURLs returns daemon with its own connections, which use HTTP/1. Over HTTP/2, nginx refuses a long URL by
+// closing the connection. The other requests on it would fail, and start a backoff. That remains possible with Config.HTTP.
+func (c Config) forLongURLs(daemon api.Client) api.Client {
+	if c.HTTP == nil {
+		t := unboundedCopy(daemon)
+		t.MaxConnsPerHost = 2 * c.Requests
+		t.Protocols = new(http.Protocols)
+		t.Protocols.SetHTTP1(true)
+		daemon.HTTP = &http.Client{Transport: t}
+	}
+	return daemon
+}
+
+// unboundedCopy returns a transport like the default one of daemon, without its bound on connections.
+// Clone would offer HTTP/2 in a TLS configuration, whose presence turns HTTP/2 off.
+func unboundedCopy(daemon api.Client) *http.Transport {
 	bounded := daemon.HTTP.Transport.(*http.Transport)
-	daemon.HTTP = &http.Client{Transport: &http.Transport{
+	return &http.Transport{
 		DialContext: bounded.DialContext, TLSClientConfig: bounded.TLSClientConfig, TLSHandshakeTimeout: bounded.TLSHandshakeTimeout,
 		MaxIdleConnsPerHost: bounded.MaxIdleConnsPerHost, IdleConnTimeout: bounded.IdleConnTimeout,
-	}}
-	return daemon
+	}
 }
 
 func (c Config) token(errs *validate.Errors) (token *api.Token) {
