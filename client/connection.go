@@ -60,12 +60,15 @@ func (c Config) forWaits(daemon api.Client) api.Client {
 	return daemon
 }
 
+// longURL is the length of a path and query above which nginx's default limit of 8 KiB may refuse it. A shorter one, as
+// for a key that is a token, keeps the speed of HTTP/2.
+const longURL = 7 << 10
+
 // forLongURLs returns daemon with its own connections, which use HTTP/1. Over HTTP/2, nginx refuses a long URL by
 // closing the connection. The other requests on it would fail, and start a backoff. That remains possible with Config.HTTP.
 func (c Config) forLongURLs(daemon api.Client) api.Client {
 	if c.HTTP == nil {
 		t := unboundedCopy(daemon)
-		t.MaxConnsPerHost = 2 * c.Requests
 		t.Protocols = new(http.Protocols)
 		t.Protocols.SetHTTP1(true)
 		daemon.HTTP = &http.Client{Transport: t}
