@@ -53,7 +53,8 @@ func TestKeyThatIsTooLongForTheDaemon(t *testing.T) {
 				if err := send(pairRequest{user: longKey, streams: streams}); err != errNoRetry {
 					t.Errorf("its sender got %v, want %v", err, errNoRetry)
 				}
-				if err, ok := send(pairRequest{user: "ann", streams: streams}).(deniedFor); !ok {
+				err := send(pairRequest{user: "ann", streams: streams})
+				if _, denied := err.(deniedFor); !denied {
 					t.Errorf("the next caller got %v, want the daemon's denial", err)
 				}
 			}

@@ -17,11 +17,11 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/adapter/connectlimit"
+	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/grpclimit"
 	"github.com/stint-go/stint/httplimit"
 )
@@ -59,7 +59,6 @@ func deniedByHeader(h http.Header) error {
 const (
 	unaryMethod, streamMethod = "/pairs.Service/Unary", "/pairs.Service/Stream"
 	pairURL                   = "http://pairs.test"
-	pipeSize                  = 4096
 )
 
 func pairTransports() []pairTransport {
@@ -115,13 +114,24 @@ func pairGRPCOptions(rules []pairRule) (options grpclimit.Options) {
 	return options
 }
 
+// listenInMemory returns a listener, and a function that connects to it, whatever the address.
+//
+// gRPC's bufconn does not work here. net/http sets a past deadline after each response, and clears it at once. bufconn
+// can apply that deadline late, which cancels the context of every later request on the connection.
+func listenInMemory() (net.Listener, func(context.Context, string) (net.Conn, error)) {
+	host := memnet.New(1).Host("10.0.0.1")
+	ln, err := host.Listen(":80")
+	must(err)
+	return ln, func(ctx context.Context, _ string) (net.Conn, error) { return host.Dial(ctx, ln.Addr().String()) }
+}
+
 // serveInMemory returns a client whose connections all lead to s.
 func serveInMemory(t *testing.T, s server) *http.Client {
-	ln := bufconn.Listen(pipeSize)
+	ln, dial := listenInMemory()
 	go s.Serve(ln)
 	client := &http.Client{Transport: &http.Transport{
 		DisableCompression: true,
-		DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return ln.DialContext(ctx) },
+		DialContext:        func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) },
 	}}
 	t.Cleanup(func() {
 		client.CloseIdleConnections()
@@ -257,13 +267,14 @@ func servePairGRPC(t *testing.T, taker stint.Taker, rules []pairRule, accept fun
 	limit, err := grpclimit.New(taker, pairGRPCOptions(rules))
 	must(err)
 	server := grpc.NewServer(grpc.UnaryInterceptor(limit.Unary), grpc.StreamInterceptor(limit.Stream))
-	desc, ln := pairGRPCService(accept), bufconn.Listen(pipeSize)
+	desc := pairGRPCService(accept)
 	server.RegisterService(desc, nil)
+	ln, dial := listenInMemory()
 	go server.Serve(ln)
 	t.Cleanup(server.Stop)
 
 	conn, err := grpc.NewClient("passthrough:///pairs.test", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return ln.DialContext(ctx) }))
+		grpc.WithContextDialer(dial))
 	must(err)
 	t.Cleanup(func() { conn.Close() })
 	invoke := func(r pairRequest) error {
