@@ -69,6 +69,7 @@ const longURL = 7 << 10
 func (c Config) forLongURLs(daemon api.Client) api.Client {
 	if c.HTTP == nil {
 		t := unboundedCopy(daemon)
+		t.MaxConnsPerHost = 2 * c.Requests // a dial outlives a caller who leaves, so Client.longTurns does not bound them
 		t.Protocols = new(http.Protocols)
 		t.Protocols.SetHTTP1(true)
 		daemon.HTTP = &http.Client{Transport: t}
