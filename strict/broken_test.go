@@ -29,10 +29,14 @@ func TestBrokenConnection(t *testing.T) {
 			fell.Add(1)
 		}
 	})
-	for range kills {
+	for i := range kills {
 		before := asked.Load()
 		testkit.Eventually(t, patience, "the load goes on", func() bool { return asked.Load() > before+1000 })
-		r.Do("CLIENT", "KILL", "TYPE", "normal")
+		if i == 0 {
+			killDuringCall(t, r)
+		} else {
+			r.Do("CLIENT", "KILL", "TYPE", "normal")
+		}
 	}
 	stop()
 	if got := fell.Load(); got == 0 || got > callers*kills {
@@ -41,6 +45,15 @@ func TestBrokenConnection(t *testing.T) {
 	if text := log.take(); strings.Contains(text, "strict store unavailable") {
 		t.Errorf("it was given up:\n%s", text)
 	}
+}
+
+// killDuringCall breaks the connections while a script awaits its reply. A kill at a random moment can come when every
+// caller has just had its reply, and then fails no call.
+func killDuringCall(t *testing.T, r *redistest.Server) {
+	r.Do("CLIENT", "PAUSE", "60000", "WRITE")
+	testkit.Eventually(t, patience, "a call waits", func() bool { return r.Info("blocked_clients", "INFO", "clients") != "0" })
+	r.Do("CLIENT", "KILL", "TYPE", "normal")
+	r.Do("CLIENT", "UNPAUSE")
 }
 
 // busily has so many callers do something over and over, until it is stopped.
