@@ -77,7 +77,7 @@ func TestGoBlocksAreInThisFile(t *testing.T) {
 
 // The code runs in the modules that have the other libraries.
 func TestSwitchingBlocksAreTested(t *testing.T) {
-	source := words(read(t, "../../bench/switching/recipes_test.go") + read(t, "../adapters/stores_test.go"))
+	source := words(read(t, "../../bench/switching/recipes_test.go") + read(t, "../adapters/stores_test.go") + read(t, "../adapters/switching_test.go"))
 	for _, code := range blocks(t, "switching.md", "go") {
 		if !strings.Contains(source, words(code)) {
 			t.Errorf("no test runs this block:\n%s", code)
