@@ -175,6 +175,23 @@ func TestFiberTimeoutFreesSlot(t *testing.T) {
 }
 
 // By default, Fiber serves a route under any case and with or without a trailing slash.
+// Fiber 3.6.1 trims such a path to nothing, and skips every Use. Its net/http adaptor would clean the path first.
+func TestFiberLimitsAPathOfSlashes(t *testing.T) {
+	app := fiber.New()
+	app.Use(fiberlimit.Must(newRig(t, fiberStack).node, only(httplimit.Rule{Limit: hourly(1)})))
+	app.Get("/*", func(fiber.Ctx) error { return nil })
+	want := http.StatusOK
+	for _, path := range []string{"/", "//", "///"} {
+		resp, err := app.Test(httptest.NewRequest("GET", path, nil), fiber.TestConfig{})
+		must(err)
+		resp.Body.Close()
+		if resp.StatusCode != want {
+			t.Errorf("%s: got %d, want %d", path, resp.StatusCode, want)
+		}
+		want = http.StatusTooManyRequests
+	}
+}
+
 func TestFiberRulesCoverEverySpelling(t *testing.T) {
 	node, err := stint.Open(stint.Config{})
 	must(err)

@@ -173,7 +173,6 @@ func TestRulesMatchWhatTheRouterServes(t *testing.T) {
 		{"Fiber escape", fiberWith(`/jobs\:cancel`), "/jobs:cancel", "/Jobs:Cancel", "", ""},
 		{"Fiber wildcard", fiberWith("/files/*/raw"), "/files/{name}/raw", "/FILES/RAW/RAW/", "", ""},
 		{"Fiber catch-all", fiberWith("/files/*"), "/files/", "/files /Files/ /FILES/a", "", "GET /{page}: []"},
-		{"Fiber slashes alone", fiberWith("/*"), "/", "/ // ///", "", ""},
 		{"Fiber StrictRouting", fiberRoutes(fiber.Config{StrictRouting: true}, "/a", "/a/"), "/a", "/A", "/a/", "GET /a/{$}: []"},
 		{"Fiber CaseSensitive", fiberRoutes(fiber.Config{CaseSensitive: true}, "/:page"), "/graphql", "/graphql/", "/GraphQL", ""},
 		{"Fiber UnescapePath", fiberRoutes(fiber.Config{UnescapePath: true}, "/café"), "/café", "/CAF%C3%A9/", "", ""},
