@@ -105,7 +105,7 @@ func (s *Server) Launch() {
 	args := append([]string{"--bind", "127.0.0.1", "--port", strconv.Itoa(s.port), "--dir", s.dir, "--save", "", "--appendonly", "no",
 		"--logfile", filepath.Join(s.dir, "redis.log"), "--daemonize", "no"}, s.args...)
 	if s.config != "" {
-		args = []string{s.config, "--sentinel"}
+		args = append([]string{s.config, "--sentinel"}, s.args...)
 	}
 	s.cmd = exec.Command(s.program, args...)
 	s.cmd.SysProcAttr = procAttr
