@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"maps"
+	"strings"
 	"sync/atomic"
 
 	"github.com/stint-go/stint/internal/saturate"
@@ -32,7 +33,7 @@ func (t *Tally) Add(limit string, n int64) {
 			limit = ""
 			continue
 		}
-		more := map[string]*atomic.Int64{limit: new(atomic.Int64)}
+		more := map[string]*atomic.Int64{strings.Clone(limit): new(atomic.Int64)}
 		maps.Copy(more, counts)
 		t.counts.CompareAndSwap(old, &more)
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"sync"
 	"testing"
+	"unsafe"
 
 	"github.com/stint-go/stint/metrics"
 )
@@ -24,6 +25,16 @@ func TestTally(t *testing.T) {
 	}
 	wg.Wait()
 	if got, want := tally.Counts(), map[string]int64{"l0": 800, "l1": 1600, "l2": 2400}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestTallyCopiesABorrowedName(t *testing.T) {
+	var tally metrics.Tally
+	buffer := []byte("api")
+	tally.Add(unsafe.String(&buffer[0], len(buffer)), 1)
+	copy(buffer, "web")
+	if got, want := tally.Counts(), map[string]int64{"api": 1}; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
