@@ -92,6 +92,15 @@ func resolveDots(p string) string {
 	return "/" + strings.Join(kept, "/")
 }
 
+// resolveFinalDots cleans a path that ends in a dot segment, and leaves a final slash. nginx can forward /login/. as
+// /login/, whereas its clean form is /login, so a pattern such as /{page} would hide the limit on /login/{$}.
+func resolveFinalDots(p string) string {
+	if strings.HasSuffix(p, "/.") || strings.HasSuffix(p, "/..") {
+		return Clean(p + "/")
+	}
+	return p
+}
+
 // variants returns the other paths that o makes equivalent to an escaped path.
 func (o *Ignore) variants(escaped string) []string {
 	bare := path.Clean("/" + escaped)
