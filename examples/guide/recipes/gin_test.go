@@ -52,6 +52,9 @@ func TestDenyInPlainText(t *testing.T) {
 		if w.Body.String() != "Limit exceeded\n" || w.Header().Get("Retry-After") == "" {
 			t.Errorf("got %q with %v, want ulule's text and Retry-After", w.Body, w.Header())
 		}
+		if got := w.Header().Get("Cache-Control"); got != "no-store" {
+			t.Errorf("Cache-Control is %q, so a cache could serve the denial to other callers", got)
+		}
 		expect(t, 2, 2, func() *httptest.ResponseRecorder { return send(h, 1, "ann", "/", "") })
 	}
 }
