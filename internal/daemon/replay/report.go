@@ -61,7 +61,7 @@ type Report struct {
 	Late       int64 `json:"late_lines"`       // replayed after their time
 
 	Limits  []Row `json:"limits"` // a request counts under every limit that denies it
-	Routes  []Row `json:"routes"`
+	Routes  []Row `json:"routes"` // and under the route of each reading of its path
 	Callers []Row `json:"callers"`
 
 	Networks []Row `json:"networks,omitempty"` // under the limits that count by network
