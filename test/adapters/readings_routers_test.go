@@ -32,7 +32,7 @@ type routedSetup struct {
 	build       routerBuilder
 	hasHosts    bool   // the router has routes with a host
 	seesHosts   bool   // Stint can tell how the router reads a host
-	removesDots bool   // the router resolves "..", but keeps doubled slashes
+	removesDots bool   // the router gets a path without dot segments and without a fragment
 	ignores     string // the rules file's path_ignore
 	forwardAuth bool   // a proxy asks the daemon, and the service has no limiter
 }
@@ -55,12 +55,12 @@ var routedSetups = []routedSetup{
 	{name: "ignored case", build: rewritten(inLowercase, inServeMux), ignores: "case"},
 	{name: "ignored slash", build: beforeChi(chimiddleware.StripSlashes), ignores: "trailing_slash"},
 	{name: "ignored extension", build: beforeChi(chimiddleware.URLFormat), ignores: "extension"},
-	{name: "ignored parameters", build: rewritten(withoutParameters, inServeMux), ignores: "parameters"},
+	{name: "ignored parameters", build: rewritten(withoutParameters, inServeMux), removesDots: true, ignores: "parameters"},
 	{name: "ignored needlessly", build: beforeChi(), ignores: "case, trailing_slash, extension, parameters"},
 
 	{name: "forward auth ServeMux", build: aroundServeMux, hasHosts: true, forwardAuth: true},
 	{name: "forward auth chi", build: beforeChi(), forwardAuth: true},
-	{name: "forward auth normalized", build: rewritten(normalized, beforeChi()), forwardAuth: true},
+	{name: "forward auth normalized", build: rewritten(normalized, beforeChi()), removesDots: true, forwardAuth: true},
 	{name: "forward auth Gin", build: inGin, forwardAuth: true},
 	{name: "forward auth Fiber", build: inFiber, removesDots: true, ignores: "case, trailing_slash", forwardAuth: true},
 }
@@ -115,6 +115,7 @@ var pathParameter = regexp.MustCompile(`;[^/]*`)
 
 // withoutParameters imitates a servlet container.
 func withoutParameters(p string) string {
+	p, _, _ = strings.Cut(p, "#")
 	return normalized(pathParameter.ReplaceAllString(p, ""))
 }
 
