@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint"
+	_ "github.com/stint-go/stint/internal/testkit" // hides the terminal's STINT_ settings
 )
 
 func TestService(t *testing.T) {
