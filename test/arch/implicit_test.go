@@ -26,6 +26,9 @@ var contextKeyOwners = []string{
 // setInInit lists all that init functions may do: assign to these variables.
 var setInInit = []string{"cobra.EnableCommandSorting"}
 
+// testEnvironment is the one file whose init may do more. It must run before every test and example, and the product does not link it.
+const testEnvironment = "internal/testkit/environment.go"
+
 func TestNoNewContextKeysOrInitHooks(t *testing.T) {
 	for _, violation := range implicitInputs(t, os.DirFS(moduleRoot)) {
 		t.Error(violation)
@@ -61,6 +64,7 @@ func TestContextKeysAndInitHooksAreFound(t *testing.T) {
 		{"a.go", `func (c ctx) Value(interface{}) interface{} { return c }`, 1},
 		{"a.go", `func (m peak) Value(now int64) int64 { return 0 }`, 0},
 		{"rules/a.go", `func init() { other.Register(f) }`, 1},
+		{"internal/testkit/a.go", `func init() { other.Register(f) }`, 1},
 		{"a.go", `func init() { cobra.EnableCommandSorting = false; other.Hook = f }`, 1},
 	} {
 		got := implicitInputs(t, fstest.MapFS{tt.file: {Data: []byte("package p; " + tt.code)}})
@@ -86,7 +90,7 @@ func implicitInputs(t *testing.T, fsys fs.FS) (violations []string) {
 			if !ownsKeys && addsContextValue(n) {
 				report(n, "new context key: pass an argument, or add an option to internal/callopt")
 			}
-			if fn, ok := n.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {
+			if fn, ok := n.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" && name != testEnvironment {
 				for _, s := range fn.Body.List {
 					if !slices.Contains(setInInit, assignedName(s)) {
 						report(s, "new init hook: use a method or a declared interface")
