@@ -1,7 +1,9 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -66,6 +68,21 @@ func TestStateFile(t *testing.T) {
 	p = start()
 	left(p, 50)
 	p.terminate(t)
+}
+
+func TestUncleanShutdownExitsWithAnError(t *testing.T) {
+	dir := t.TempDir()
+	p := serveProcess(t, "alone", "--state", filepath.Join(dir, "stint.state"), "--limit", "hourly=100/h")
+	if err := os.Rename(dir, dir+".moved"); err != nil {
+		t.Skipf("this system cannot move a directory that is in use: %v", err)
+	}
+	p.post(t, "/v1/take", map[string]any{"limit": "hourly", "key": "u"}, new(struct{}))
+
+	p.signal(t, syscall.SIGTERM)
+	<-p.exited
+	if got := p.cmd.ProcessState.ExitCode(); got != exitError || p.said("leaving the cluster", "stint.state") == 0 {
+		t.Errorf("got the exit code %d, want %d and the reason", got, exitError)
+	}
 }
 
 // Three processes with state files. One is killed and comes back with a file that is older
