@@ -23,16 +23,25 @@ function isInList(target) {
   return target instanceof Node && [...document.querySelectorAll('.keys')].some((list) => list.contains(target));
 }
 
+/** @param {Element} element */
+function isInView(element) {
+  const { top, bottom } = element.getBoundingClientRect();
+  return bottom > 0 && top < innerHeight;
+}
+
 /** Reports whether the lists of keys must stay as they are. */
 export function isAiming() {
-  const hasRows = document.querySelector('.keys:not([hidden]) .key') !== null;
-  return hasRows && performance.now() < Math.max(...Object.values(pausedUntil));
+  const isPaused = performance.now() < Math.max(...Object.values(pausedUntil));
+  return isPaused && [...document.querySelectorAll('.keys .key')].some(isInView);
 }
 
 document.addEventListener('pointermove', (event) => record('pointer', isInList(event.target)));
 document.addEventListener('pointerdown', (event) => record('pointer', isInList(event.target)));
-// A finger causes no event while it aims, so the scrolling before it counts. That cancels its pointer.
-document.addEventListener('pointercancel', () => record('pointer', true));
+// Scrolling counts as aiming, because it can bring a row under a pointer at rest. A finger that scrolls cancels its pointer.
+// A finger causes no event while it aims, so a tap without recent scrolling can still miss its row.
+for (const scrolling of ['wheel', 'pointercancel']) {
+  document.addEventListener(scrolling, () => record('pointer', true), { passive: true });
+}
 document.addEventListener('focusin', (event) => {
   // Reordering a list gives the focus back to its row, which must not restart the pause.
   if (event.target !== focused) record('focus', isInList(event.target));
