@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -23,6 +24,7 @@ import (
 // A chatVendor caches prompts, reads photos, signs its answers and limits each model. It keeps its own bill.
 type chatVendor struct {
 	bound  string            // the only option that it reads as the bound on an answer
+	photo  int64             // the tokens of a photo, if not vendorPhotoTokens
 	denies map[string]string // the Retry-After for each model whose quota is used up
 
 	mu     sync.Mutex
@@ -72,7 +74,7 @@ func (v *chatVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if text, isText := m.Content.(string); isText {
 			prompt += int64(len(text)) / 4
 		} else {
-			prompt += vendorPhotoTokens
+			prompt += cmp.Or(v.photo, vendorPhotoTokens)
 		}
 	}
 	bound, _ := options[cmp.Or(v.bound, "max_completion_tokens")].(float64)
@@ -138,6 +140,26 @@ func TestPhotoOnASmallBudgetCostsItsBill(t *testing.T) {
 	})
 }
 
+func TestExpensivePhotosStayWithinTheBudget(t *testing.T) {
+	photo := map[string]any{"type": "image_url", "image_url": map[string]any{"url": "data:image/jpeg;base64," + strings.Repeat("A", 60_000)}}
+	for _, photos := range []int{1, 3, 6, 13} {
+		vendor := &chatVendor{photo: 16_000}
+		withService(t, vendor.ServeHTTP, func(s *service) {
+			messages := slices.Repeat([]chatMessage{{Role: "user", Content: []any{photo}}}, photos)
+			var calls sync.WaitGroup
+			for range 6 {
+				calls.Go(func() {
+					s.send(request(s.Context(), "POST", "chat/completions", chatBody("large", false, messages...)))
+				})
+			}
+			calls.Wait()
+			if got := vendor.billed(); got > free.budget || (got == 0) != (photos > 3) {
+				s.Errorf("calls with %d photos have cost %d of a budget of %d", photos, got, free.budget)
+			}
+		})
+	}
+}
+
 func TestSignedAnswerCanBeSentBack(t *testing.T) {
 	vendor := new(chatVendor)
 	withService(t, vendor.ServeHTTP, func(s *service) {
@@ -159,9 +181,11 @@ func TestOneModelsQuotaSparesTheOthers(t *testing.T) {
 		if h := s.expect(whole, 503, "busy"); h.Get("X-Should-Retry") != "false" {
 			s.Errorf("got %v, so the SDK would sleep for 14 hours", h)
 		}
-		for range 150 { // which outlasts two pauses
+		for range 150 { // which outlasts the default MaxWait
 			s.expect(chatBody("small", false), 200, "la")
-			s.expect(whole, 503, "busy")
+			if h := s.expect(whole, 503, "busy"); h.Get("X-Should-Retry") != "false" {
+				s.Fatalf("got %v, so the SDK would sleep and try again in vain", h)
+			}
 			time.Sleep(time.Second)
 		}
 		s.checkSpent(vendor.billed())

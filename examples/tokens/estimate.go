@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	bytesPerToken = 4    // roughly, in English
-	imageTokens   = 1000 // roughly, however large its file is
-	shortOutput   = 200  // the tokens of a short answer
+	bytesPerToken   = 4      // roughly, in English
+	imageTokens     = 1000   // roughly, however large its file is
+	highImageTokens = 16_000 // raise it if your provider bills more for one image
+	shortOutput     = 200    // the tokens of a short answer
 )
 
 // inlinePhoto matches the start of a photo's URL in JSON, where PHP escapes the slash. An SVG image is text.
@@ -35,7 +36,7 @@ func guessInput(body []byte) (likely, high int64) {
 			// Some providers also read text or a PDF from image_url, so only a photo lowers the high estimate.
 			var image struct{ URL json.RawMessage }
 			if json.Unmarshal(part.Image, &image) == nil && inlinePhoto.Match(image.URL) {
-				most -= max(len(image.URL)-imageTokens*bytesPerToken, 0)
+				most -= max(len(image.URL)-highImageTokens, 0)
 			}
 		}
 	}
@@ -48,8 +49,9 @@ func likelyTokens(r *http.Request) int64 {
 	return c.likelyInput + min(c.maxOutput, shortOutput)
 }
 
-// highestPrice is a high estimate, so that parallel calls cannot exceed a budget. A large image can cost more,
-// and so can an image or file that the prompt only links to, or xAI's reasoning, which outputField does not limit.
+// highestPrice is a high estimate, so that parallel calls cannot exceed a budget. These can cost more: an image or file
+// that the prompt only links to, an image with more tokens than bytes, text that the provider reads despite the label
+// of a photo, and xAI's reasoning, which outputField does not limit.
 func highestPrice(r *http.Request) int64 {
 	c := callOf(r)
 	highest := price{input: max(c.price.input, c.price.cacheWrite), output: c.price.output}
