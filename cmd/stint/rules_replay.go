@@ -34,7 +34,10 @@ and are merged by time. With no LOG, or with -, standard input is read.
 
 The report starts with the log's format, the field used as the client's address, and
 warnings if the totals may be wrong. Behind a load balancer, list its networks in
---trusted-proxies or in the rules file.`,
+--trusted-proxies or in the rules file.
+
+A request is listed under each route that counts it. A path such as /a/../b can have
+several, so the routes may add up to more than the total.`,
 		Example: `  stint replay --config rules.yaml access.log access.log.1.gz
   kubectl logs deploy/web | stint replay --limit '60/min burst=20' --trusted-proxies 10.0.0.0/8
   grep 'POST /login' access.log | stint replay --limit 5/10min --count-status 401`,
