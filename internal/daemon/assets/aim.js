@@ -5,7 +5,9 @@
 const PAUSE_MS = 10_000;
 
 /** The time until which each means of aiming pauses the lists. */
-const pausedUntil = { pointer: 0, focus: 0, selection: 0 };
+const pausedUntil = { pointer: 0, finger: 0, focus: 0, selection: 0 };
+
+let pointer = { clientX: 0, clientY: 0 };
 
 /** @type {EventTarget | null} */
 let focused = null;
@@ -31,17 +33,22 @@ function isInView(element) {
 
 /** Reports whether the lists of keys must stay as they are. */
 export function isAiming() {
-  const isPaused = performance.now() < Math.max(...Object.values(pausedUntil));
-  return isPaused && [...document.querySelectorAll('.keys .key')].some(isInView);
+  const isOnList = isInList(document.elementFromPoint(pointer.clientX, pointer.clientY));
+  const until = Math.max(isOnList ? pausedUntil.pointer : 0, pausedUntil.finger, pausedUntil.focus, pausedUntil.selection);
+  return performance.now() < until && [...document.querySelectorAll('.keys .key')].some(isInView);
 }
 
-document.addEventListener('pointermove', (event) => record('pointer', isInList(event.target)));
-document.addEventListener('pointerdown', (event) => record('pointer', isInList(event.target)));
-// Scrolling counts as aiming, because it can bring a row under a pointer at rest. A finger that scrolls cancels its pointer.
-// A finger causes no event while it aims, so a tap without recent scrolling can still miss its row.
-for (const scrolling of ['wheel', 'pointercancel']) {
-  document.addEventListener(scrolling, () => record('pointer', true), { passive: true });
+// A wheel counts as a movement, because it can bring a row under a pointer at rest.
+for (const type of /** @type {const} */ (['pointermove', 'pointerdown', 'wheel'])) {
+  document.addEventListener(type, (event) => {
+    pointer = event;
+    record('pointer', true);
+    record('finger', false);
+  }, { passive: true });
 }
+// A finger causes no event while it aims, so the scrolling before it counts. That cancels its pointer.
+// A tap without recent scrolling can still miss its row.
+document.addEventListener('pointercancel', () => record('finger', true));
 document.addEventListener('focusin', (event) => {
   // Reordering a list gives the focus back to its row, which must not restart the pause.
   if (event.target !== focused) record('focus', isInList(event.target));
