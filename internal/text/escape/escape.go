@@ -12,6 +12,20 @@ import (
 // written as \uXXXX. Invalid UTF-8 becomes U+FFFD.
 func Line(text string) string { return except(text, "") }
 
+// Error returns an error that wraps err and whose message is escaped as by [Line]. It returns err
+// itself if that needs no escaping. err must not be nil, or a list with one error per line.
+func Error(err error) error {
+	if text := err.Error(); Line(text) == text {
+		return err
+	}
+	return escapedError{err}
+}
+
+type escapedError struct{ err error }
+
+func (e escapedError) Error() string { return Line(e.err.Error()) }
+func (e escapedError) Unwrap() error { return e.err }
+
 // Writer returns a writer that escapes like [Line] but keeps newlines and tabs. JSON strings
 // keep their value. Each write must consist of whole characters.
 func Writer(w io.Writer) io.Writer { return writer{w} }

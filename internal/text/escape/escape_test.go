@@ -1,6 +1,9 @@
 package escape
 
-import "testing"
+import (
+	"errors"
+	"testing"
+)
 
 func TestLine(t *testing.T) {
 	for text, want := range map[string]string{
@@ -11,6 +14,11 @@ func TestLine(t *testing.T) {
 	} {
 		if got := Line(text); got != want {
 			t.Errorf("Line(%q) = %q, want %q", text, got, want)
+		}
+
+		err := errors.New(text)
+		if got := Error(err); got.Error() != want || !errors.Is(got, err) || (got == err) != (text == want) {
+			t.Errorf("Error(%q) = %q, want %q, wrapped only if it differs", text, got, want)
 		}
 	}
 }
