@@ -50,6 +50,13 @@ func TestExplain(t *testing.T) {
 	}
 }
 
+func TestExplainEscapesThePath(t *testing.T) {
+	err := &fs.PathError{Op: "open", Path: "a\x1b", Err: fs.ErrNotExist}
+	if got := Read.Explain(err); !strings.HasPrefix(got.Error(), `open a\u001b: `) || !errors.Is(got, err) {
+		t.Errorf("got %q, want an escaped path and the original error", got)
+	}
+}
+
 func TestExplainKeepsOtherErrors(t *testing.T) {
 	for _, err := range []error{nil, io.EOF, syscall.ECONNREFUSED, os.ErrDeadlineExceeded} {
 		if got := Read.Explain(err); got != err {
