@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/stint-go/stint/internal/text/escape"
 )
 
 // TimeAdvice says how to write the text for [ParseTime].
@@ -39,7 +41,7 @@ func (u *Until) UnmarshalJSON(data []byte) error {
 		u.Time, ok = ParseTime(text)
 	}
 	if !ok {
-		return fmt.Errorf("until is %.64s: %s", data, TimeAdvice)
+		return fmt.Errorf("until is %.64s: %s", escape.Line(string(data)), TimeAdvice)
 	}
 	return nil
 }
