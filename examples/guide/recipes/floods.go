@@ -25,10 +25,10 @@ func SpareNeighbours(client *httplimit.Rule) {
 }
 
 // ReleaseRule returns a rule that limits nothing until an override slows one release of an app on one route.
-func ReleaseRule(mux *http.ServeMux) httplimit.Rule {
+func ReleaseRule(api *http.ServeMux) httplimit.Rule {
 	// The prefix gives a key to requests without the header too.
 	version := httplimit.ValueFunc(func(r *http.Request) any { return "v" + r.Header.Get("X-App-Version") })
-	release := httplimit.Rule{Limit: stint.Unlimited().WithName("release"), Key: httplimit.Join(version, httplimit.Pattern(mux))}
+	release := httplimit.Rule{Limit: stint.Unlimited().WithName("release"), Key: httplimit.Join(version, httplimit.Pattern(api))}
 	return release
 }
 
