@@ -31,12 +31,13 @@ func (c *Cluster) keepsFailing(incarnation uint64, tries int) bool {
 
 // logSilentMember warns of a dead member that may be behind a partition. err is the timeout of a dial to it.
 //
-// A frozen process causes no such timeout, because its kernel accepts connections. A firewall that rejects both TCP
-// and UDP looks like a stopped process, and causes no warning. A machine that loses power looks like a partition.
+// A frozen process causes no such timeout, because its kernel accepts connections. A member that no seed lists, or
+// to which a dial has failed with any other error, counts as stopped. So a firewall that rejects both TCP and UDP
+// causes no warning. A machine that vanishes while a seed lists it looks like a partition, and causes one.
 func (c *Cluster) logSilentMember(incarnation uint64, err error) {
 	d := c.Diagnose().Peers[incarnation]
 	wasConnected := d.Outbound && d.Inbound // otherwise it was stopping when this node learned of it
-	stopped := d.Delisted || c.hasStopped(incarnation)
+	stopped := !d.Listed || c.hasStopped(incarnation)
 	if !wasConnected || stopped || d.StateAge < silentTime {
 		return
 	}
@@ -54,9 +55,10 @@ func (c *Cluster) logUnjoinable(targets []string, errs []error) {
 	if !c.delegate.hadPeer.Load() { // tryFailed warns of the whole seed
 		return
 	}
-	unreachable := c.Diagnose().Unreachable
+	// A DNS cache of one minute outlasts the record of a member that has left, so wait a little longer than that.
+	unreachable, lasting := c.Diagnose().Unreachable, c.seeker.failingFor(time.Now(), rejoinTime+quietTime)
 	for i, target := range targets {
-		if errs[i] != nil && slices.Contains(unreachable, target) {
+		if errs[i] != nil && slices.Contains(unreachable, target) && slices.Contains(lasting, target) {
 			c.peerLog.log(target, "cannot join an address that a seed lists: if a node runs there, its usage is not counted", "err", errs[i])
 		}
 	}
