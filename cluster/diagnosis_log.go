@@ -31,13 +31,15 @@ func (c *Cluster) keepsFailing(incarnation uint64, tries int) bool {
 
 // logSilentMember warns of a dead member that may be behind a partition. err is the timeout of a dial to it.
 //
-// A frozen process causes no such timeout, because its kernel accepts connections. A member that no seed lists, or
+// A frozen process causes no such timeout, because its kernel accepts connections. A member that DNS has dropped, or
 // to which a dial has failed with any other error, counts as stopped. So a firewall that rejects both TCP and UDP
-// causes no warning. A machine that vanishes while a seed lists it looks like a partition, and causes one.
+// causes no warning. A machine that vanishes looks like a partition, and causes one unless DNS drops it in time.
 func (c *Cluster) logSilentMember(incarnation uint64, err error) {
 	d := c.Diagnose().Peers[incarnation]
 	wasConnected := d.Outbound && d.Inbound // otherwise it was stopping when this node learned of it
-	stopped := !d.Listed || c.hasStopped(incarnation)
+	// A replica can vanish before this node has seen it in DNS. Other seeds need not list every member.
+	missingInDNS := !d.Listed && slices.ContainsFunc(c.cfg.Join, listsAll)
+	stopped := d.Delisted || missingInDNS || c.hasStopped(incarnation)
 	if !wasConnected || stopped || d.StateAge < silentTime {
 		return
 	}
