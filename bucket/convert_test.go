@@ -33,12 +33,12 @@ func TestConvert(t *testing.T) {
 	for _, test := range tests {
 		now := 5 * hour
 		s := mustPass(t, &from, State{}, now, test.used)
-		s = from.Convert(s, now, &test.to)
+		s = from.convertTo(s, now, &test.to)
 		got := [3]int64{test.to.Remaining(s, now), test.to.RetryAfter(s, now, 1), test.to.ResetAfter(s, now)}
 		if want := [3]int64{test.remaining, test.retry, test.reset}; got != want {
 			t.Errorf("%s: remaining, retry, reset %v; want %v", test.name, got, want)
 		}
-		if back := test.to.Convert(s, now, &from); from.Remaining(back, now) != 100-test.used {
+		if back := test.to.convertTo(s, now, &from); from.Remaining(back, now) != 100-test.used {
 			t.Errorf("%s: and back: %d remain, want %d", test.name, from.Remaining(back, now), 100-test.used)
 		}
 	}
@@ -56,7 +56,7 @@ func TestConvertKeepsUse(t *testing.T) {
 		if a.used(s, now).after(a.all) {
 			s.Rem = 0
 		}
-		c := a.Convert(s, now, b)
+		c := a.convertTo(s, now, b)
 		checkState(t, b, c)
 		used := a.burst - a.Remaining(s, now)
 		if got, want := b.Remaining(c, now), max(0, b.burst-used); got != want {
@@ -65,15 +65,15 @@ func TestConvertKeepsUse(t *testing.T) {
 		if c.At == math.MaxInt64 {
 			return // more than 292 years of use are cut to so many
 		}
-		if same := a.Convert(s, now, a); at(a, same).Cmp(at(a, s)) != 0 {
+		if same := a.convertTo(s, now, a); at(a, same).Cmp(at(a, s)) != 0 {
 			t.Fatalf("converted to itself %+v is %+v", s, same)
 		}
 		for range 10 {
-			back := b.Convert(c, now, a)
+			back := b.convertTo(c, now, a)
 			if at(a, back).Cmp(at(a, s)) < 0 {
 				t.Fatalf("to and fro: %+v, was %+v", back, s)
 			}
-			c = a.Convert(back, now, b)
+			c = a.convertTo(back, now, b)
 		}
 	})
 }
@@ -85,7 +85,7 @@ func TestConvertExtremes(t *testing.T) {
 		a, b := anyLimit.Draw(t, "a"), anyLimit.Draw(t, "b")
 		now := number.Draw(t, "now")
 		s := State{number.Draw(t, "at"), rapid.Uint64Max(a.den-1).Draw(t, "rem")}
-		c := a.Convert(s, now, b)
+		c := a.convertTo(s, now, b)
 		checkState(t, b, c)
 		if got := b.Remaining(c, now); got < 0 || got > b.burst {
 			t.Fatalf("Remaining = %d of %d", got, b.burst)

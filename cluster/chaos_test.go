@@ -67,7 +67,7 @@ func TestChaos(t *testing.T) {
 						var others []uint64
 						for _, o := range nodes {
 							if o != n {
-								others = append(others, o.Incarnation())
+								others = append(others, o.self.Incarnation)
 							}
 						}
 						if !n.linkedTo(others...) {

@@ -83,7 +83,7 @@ func (s readerConn) SetReadDeadline(time.Time) error { return nil }
 // For any input, each frame that the reader returns is the bytes that follow its header.
 func FuzzFrames(f *testing.F) {
 	f.Add([]byte("\x00\x00\x00\x03abc\x00\x00\x00\x00")) // a frame, then a leave message
-	f.Add([]byte("\x00\x10\x00\x01abc"))                 // a length above MaxFrame
+	f.Add([]byte("\x00\x10\x00\x01abc"))                 // a length above maxFrame
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := newFrameReader(readerConn{Reader: bytes.NewReader(b)})
 		read := 0

@@ -30,7 +30,7 @@ func TestUnreachableUnderDualStackDNS(t *testing.T) {
 				dns := &fakeResolver{}
 				dns.set("pods", tc.records...)
 				for i, ip := range tc.nodes {
-					env.startWithConfig(ip, uint64(i+1), Config{Join: []string{"dns+pods:7946"}, Resolver: dns})
+					env.startWithConfig(ip, uint64(i+1), Config{Join: []string{"dns+pods:7946"}, resolver: dns})
 				}
 				time.Sleep(3 * rejoinTime)
 
@@ -54,7 +54,7 @@ func TestUnreachableDuringDualStackDeploy(t *testing.T) {
 	testkit.Long(t)
 	withNetwork(t, func(env *testNetwork) {
 		dns := &fakeResolver{}
-		cfg := Config{Join: []string{"dns+pods:7946"}, Resolver: dns}
+		cfg := Config{Join: []string{"dns+pods:7946"}, resolver: dns}
 		const lasting = "10.0.0.1 fd00::1 10.0.0.9 fd00::9" // the second replica is cut off
 		publish := func(hosts4, hosts6 string) {
 			records := strings.Fields(lasting)

@@ -106,7 +106,7 @@ func TestStaleNameMergesNothing(t *testing.T) {
 				pod := func(dns *fakeResolver, seed, name, ip string, incarnation uint64) *node {
 					n := &node{host: env.net.Host(ip), ip: ip, log: &logBuffer{}}
 					return env.open(n, Config{
-						Name: name, Incarnation: incarnation, Join: []string{"dns+" + seed + ":7946"}, Resolver: dns,
+						Name: name, Incarnation: incarnation, Join: []string{"dns+" + seed + ":7946"}, resolver: dns,
 						Transport: n.host, Logger: n.log.logger(), Change: n.recordEvent, Label: labels[dns],
 					})
 				}
@@ -147,7 +147,7 @@ func TestSurvivorAcceptsReplacement(t *testing.T) {
 			dns := &fakeResolver{}
 			dns.set("pods", ips[0], ips[1])
 			start := func(i int) *node {
-				return env.startWithConfig(ips[i], uint64(i+1), Config{Bind: ips[i] + ":7946", Join: []string{"dns+pods:7946"}, Resolver: dns})
+				return env.startWithConfig(ips[i], uint64(i+1), Config{Bind: ips[i] + ":7946", Join: []string{"dns+pods:7946"}, resolver: dns})
 			}
 			a, b := start(0), start(1)
 			env.waitFor(5*time.Second, "the pods are linked", func() bool { return a.linkedTo(idB) })
@@ -170,7 +170,7 @@ func TestLoopbackPeerIsNotSelf(t *testing.T) {
 		dns.set("pods", "127.0.0.1", "127.0.0.2")
 		env.net.Host("127.0.0.2")
 		env.startWithConfig("127.0.0.1", idA, Config{
-			Bind: "127.0.0.1:7946", Join: []string{"dns+pods:7946"}, Resolver: dns,
+			Bind: "127.0.0.1:7946", Join: []string{"dns+pods:7946"}, resolver: dns,
 			SelfSeeded: func() { env.Error("SelfSeeded was called, want the node to keep waiting for its peer") },
 		})
 		time.Sleep(5 * time.Second)
@@ -192,15 +192,15 @@ func TestReplacedSeedsAreFound(t *testing.T) {
 				dns.set("s2", "10.0.0.2")
 				dns.set("all", "10.0.0.1", "10.0.0.2")
 				const idS1, idS2, idWorker, idNewS1, idNewS2 = 1, 2, 3, 4, 5
-				s1 := env.startWithConfig("10.0.0.1", idS1, Config{Join: tt.before, Resolver: dns})
-				s2 := env.startWithConfig("10.0.0.2", idS2, Config{Join: tt.before, Resolver: dns})
-				worker := env.startWithConfig("10.0.0.3", idWorker, Config{Join: tt.worker, Resolver: dns})
+				s1 := env.startWithConfig("10.0.0.1", idS1, Config{Join: tt.before, resolver: dns})
+				s2 := env.startWithConfig("10.0.0.2", idS2, Config{Join: tt.before, resolver: dns})
+				worker := env.startWithConfig("10.0.0.3", idWorker, Config{Join: tt.worker, resolver: dns})
 				env.waitFor(5*time.Second, "all nodes are linked", func() bool { return worker.linkedTo(idS1, idS2) })
 
 				s1.kill()
 				s2.kill()
-				env.startWithConfig(s1.ip, idNewS1, Config{Join: tt.after, Resolver: dns})
-				env.startWithConfig(s2.ip, idNewS2, Config{Join: tt.after, Resolver: dns})
+				env.startWithConfig(s1.ip, idNewS1, Config{Join: tt.after, resolver: dns})
+				env.startWithConfig(s2.ip, idNewS2, Config{Join: tt.after, resolver: dns})
 				env.waitFor(10*time.Second, "the seeds are found", func() bool { return worker.linkedTo(idNewS1, idNewS2) })
 			})
 		})

@@ -15,7 +15,7 @@ func TestRestartedSeedIsFound(t *testing.T) {
 					dns := &fakeResolver{}
 					dns.set("first", "10.0.0.1")
 					dns.set("all", "10.0.0.1", "10.0.0.2", "10.0.0.3")
-					cfg := Config{Join: []string{seed}, Resolver: dns}
+					cfg := Config{Join: []string{seed}, resolver: dns}
 					a := env.start("a", "10.0.0.1", idA)
 					env.startWithConfig("10.0.0.2", idB, cfg)
 					env.startWithConfig("10.0.0.3", idC, cfg)
@@ -47,7 +47,7 @@ func TestSilentSeedsDoNotDelayJoining(t *testing.T) {
 					env.net.Cut("10.0.0.2", ip)
 				}
 				env.start("a", "10.0.1.1", idA)
-				b := env.startWithConfig("10.0.0.2", idB, Config{Join: seeds, Resolver: dns})
+				b := env.startWithConfig("10.0.0.2", idB, Config{Join: seeds, resolver: dns})
 				env.waitFor(time.Second, "the live seed is joined", func() bool { return b.linkedTo(idA) })
 			})
 		})

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// A frame is encoded as a big-endian uint32 length, from 1 to MaxFrame, followed by
+// A frame is encoded as a big-endian uint32 length, from 1 to maxFrame, followed by
 // its bytes. Two special lengths end a stream. Zero means that the sender is leaving
 // the cluster. The maximum value is a handover: after the peer acknowledges it, the
 // sender continues on a new stream.
@@ -41,11 +41,11 @@ var (
 	errHandover = errors.New("the peer switched to a new stream")
 )
 
-// errFrameSize is the error of a length above MaxFrame.
+// errFrameSize is the error of a length above maxFrame.
 type errFrameSize uint32
 
 func (e errFrameSize) Error() string {
-	return fmt.Sprintf("frame of %d bytes, at most %d are allowed", uint32(e), MaxFrame)
+	return fmt.Sprintf("frame of %d bytes, at most %d are allowed", uint32(e), maxFrame)
 }
 
 // frameReader reads the frames of one stream. The zero value is not usable.
@@ -72,7 +72,7 @@ func (f *frameReader) next() ([]byte, error) {
 		return nil, errLeft
 	case n == handover:
 		return nil, errHandover
-	case n > MaxFrame:
+	case n > maxFrame:
 		return nil, errFrameSize(n)
 	}
 	if int(n) <= f.r.Buffered() { // the read cannot block, so it needs no deadline

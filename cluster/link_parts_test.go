@@ -16,7 +16,7 @@ func TestFrameInParts(t *testing.T) {
 				env.Fatalf("Send(%q) = false, want true", parts)
 			}
 		}
-		for _, bad := range [][][]byte{{}, {nil, {}}, {make([]byte, MaxFrame), {1}}} {
+		for _, bad := range [][][]byte{{}, {nil, {}}, {make([]byte, maxFrame), {1}}} {
 			if a.Send(idB, bad...) {
 				env.Errorf("Send of an empty or oversized frame in %d parts = true, want false", len(bad))
 			}
@@ -27,7 +27,7 @@ func TestFrameInParts(t *testing.T) {
 		if got := b.receivedFrames(); !slices.Equal(got, want) {
 			env.Errorf("got %q, want %q", got, want)
 		}
-		if s, bytes := a.Links()[0], int64(len("one")+len("1shared body")+len("2shared body")+3*frameHead); s.FramesOut != 3 || s.BytesOut != bytes {
+		if s, bytes := a.Links()[0], int64(len("one")+len("1shared body")+len("2shared body")+3*frameHead); s.framesOut != 3 || s.BytesOut != bytes {
 			env.Errorf("got %+v, want 3 frames of %d bytes", s, bytes)
 		}
 	})

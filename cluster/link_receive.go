@@ -139,9 +139,7 @@ func (c *Cluster) readFrames(p preamble, peer *peer, conn net.Conn) {
 		peer.count.framesIn.Add(1)
 		peer.count.bytesIn.Add(int64(frameHead + len(frame)))
 		c.cfg.Frame(p.from, frame)
-		if c.cfg.ReuseFrames {
-			r.reuse(frame)
-		}
+		r.reuse(frame)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestOversizedStreamsCostBoundedMemory(t *testing.T) {
 		"user message":    {8, func(int) string { return labelHeader + "\x08\x81\xaaUserMsgLen" + size20Mi }},
 		"frames": {200, func(i int) string {
 			hello := preamble{from: uint64(100 + i), to: idA, label: "test", name: "x"}
-			return string(hello.encode()) + "\x00\x10\x00\x00" + strings.Repeat("x", MaxFrame/2+1) // half of a 1 MiB frame
+			return string(hello.encode()) + "\x00\x10\x00\x00" + strings.Repeat("x", maxFrame/2+1) // half of a 1 MiB frame
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -86,7 +86,7 @@ func checkExchangeAndLeave(t *testing.T, nodes []*Cluster, recorders []*recorder
 
 	for i, from := range nodes {
 		for j, to := range nodes {
-			if i != j && !from.Send(to.Incarnation(), []byte(from.cfg.Name)) {
+			if i != j && !from.Send(to.self.Incarnation, []byte(from.cfg.Name)) {
 				t.Errorf("Send from %s to %s = false, want true", from.cfg.Name, to.cfg.Name)
 			}
 		}

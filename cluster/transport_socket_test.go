@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -31,7 +32,7 @@ func testSockets(t *testing.T, keys [][]byte) {
 		c, err := Open(Config{
 			Name: name, Incarnation: uint64(i + 1), Bind: "127.0.0.1:0", Join: join, Keys: keys,
 			ProbeInterval: time.Second, // so that a busy machine causes no false failure report
-			Frame:         func(from uint64, f []byte) { frames <- f },
+			Frame:         func(from uint64, f []byte) { frames <- slices.Clone(f) },
 			Change:        func(e Event) { events <- nodeEvent{i, e} },
 		})
 		if err != nil {

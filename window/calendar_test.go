@@ -211,7 +211,7 @@ func TestCalendarAtRest(t *testing.T) {
 
 // TestUnknownUnit: defaults of NewCalendar.
 func TestUnknownUnit(t *testing.T) {
-	for _, unit := range []Calendar{None, Month + 1, 255} {
+	for _, unit := range []Calendar{noCalendar, Month + 1, 255} {
 		if got, want := NewCalendar(0, unit, nil), NewCalendar(1, Day, time.UTC); got != want {
 			t.Errorf("unit %d: %+v, want %+v", unit, got, want)
 		}

@@ -13,7 +13,7 @@ type Frame struct{ Before, From, To, After int64 }
 // Frame returns the frame whose current window contains wall. For a calendar limit this
 // takes about a microsecond, so reuse the frame while [Frame.Contains] is true.
 func (l *Limit) Frame(wall int64) Frame {
-	if l.unit != None {
+	if l.unit != noCalendar {
 		return l.dates(wall)
 	}
 	in := wall % l.per
@@ -33,7 +33,7 @@ func (f Frame) Contains(wall int64) bool {
 // left is how much of the frame's window lies ahead of wall, in nanoseconds: at least 1,
 // and with a period at most that, which a caller's wall from another window cannot break.
 func (l *Limit) left(f Frame, wall int64) int64 {
-	if l.unit != None {
+	if l.unit != noCalendar {
 		return max(saturate.Sub(f.To, wall), 1)
 	}
 	return min(max(saturate.Sub(l.per, saturate.Sub(wall, f.From)), 1), l.per) // To may be cut, at the end of time

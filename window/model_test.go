@@ -31,7 +31,7 @@ func TestModel(t *testing.T) {
 			w.m = &naive{l: w.l}
 			w.wall = 1_700_000_000 * second
 			ops := operations()
-			if test.limit.unit != None {
+			if test.limit.unit != noCalendar {
 				ops /= 10 // its arithmetic is that of fixed windows
 			}
 			for range ops {
@@ -188,11 +188,11 @@ func (w *walk) views(t *testing.T, f Frame) {
 	if reset > 0 && m.passes(wall+reset-1, w.l.events) {
 		t.Fatalf("ResetAfter(%+v, %d) = %d, and it is earlier", w.s, wall, reset)
 	}
-	if w.l.unit != None && wall < w.wall {
+	if w.l.unit != noCalendar && wall < w.wall {
 		return // a calendar's state forgets early what could only matter to clocks that go back
 	}
 	got, want := w.l.AtRest(w.s, wall), w.m.rests(wall)
-	if got && !want || want && !got && w.l.unit == None {
+	if got && !want || want && !got && w.l.unit == noCalendar {
 		t.Fatalf("AtRest(%+v, %d) = %v, want %v", w.s, wall, got, want)
 	}
 }

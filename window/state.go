@@ -36,7 +36,7 @@ func (l *Limit) roll(s *State, f Frame) int {
 		s.From = f.From
 	case from >= f.Before:
 		*s = State{f.From, [3]int64{0, c[0], c[1]}}
-	case l.unit == None && from >= saturate.Sub(f.Before, l.per):
+	case l.unit == noCalendar && from >= saturate.Sub(f.Before, l.per):
 		*s = State{f.From, [3]int64{0, 0, c[0]}}
 	default:
 		*s = State{From: f.From}
@@ -76,7 +76,7 @@ func (l *Limit) Charge(s *State, f Frame, from, per, n int64) bool {
 	case end >= f.From:
 	case end >= f.Before:
 		i++
-	case l.unit == None && end >= saturate.Sub(f.Before, l.per):
+	case l.unit == noCalendar && end >= saturate.Sub(f.Before, l.per):
 		i += 2
 	default:
 		return false
@@ -101,7 +101,7 @@ func (l *Limit) AtRest(s State, wall int64) bool {
 		return true
 	case l.sliding:
 		return age >= int64(2-i)*l.per
-	case l.unit == None:
+	case l.unit == noCalendar:
 		return age >= int64(1-i)*l.per
 	case i > 0:
 		return age >= 0
