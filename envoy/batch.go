@@ -14,6 +14,7 @@ type callKind uint8
 
 const (
 	peekCall callKind = iota
+	banCall           // a peek that only looks for a ban
 	takeCall
 	chargeCall
 	returnCall
@@ -33,7 +34,7 @@ type call struct {
 
 func (c *call) do(ctx context.Context) {
 	switch c.kind {
-	case peekCall:
+	case peekCall, banCall:
 		c.decision, _ = c.limiter.PeekContext(ctx, c.key, c.n)
 	case takeCall:
 		c.decision, _ = c.limiter.Take(ctx, c.key, c.n)
