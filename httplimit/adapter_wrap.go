@@ -5,7 +5,7 @@ import (
 	"runtime"
 )
 
-// CheckerOf (for adapter authors) returns the Checker behind the result of [New] or rules.Middleware, for
+// CheckerOf returns the Checker behind the result of [New] or rules.Middleware, for [Checker.Usage] or
 // an adapter's Wrap.
 //
 // Other middleware, such as a chain that contains one of those, runs on a goroutine of its own: up to
