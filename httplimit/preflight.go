@@ -1,10 +1,43 @@
 package httplimit
 
-import "net/http"
+import (
+	"net/http"
 
-// IsPreflight reports whether r is a CORS preflight request. Browsers send preflights without
-// credentials, so under a [Header] key they all share one budget. To exempt them, call
-// IsPreflight in [Options.Skip]. Any client can send one, so the handler must do no work for it.
+	"github.com/stint-go/stint/internal/route"
+)
+
+const requestMethodField = "Access-Control-Request-Method"
+
+// IsPreflight reports whether r is a CORS preflight request. One with X-HTTP-Method-Override is not, because
+// it may be served with another method.
+//
+// Browsers send preflights without credentials. Under a rule whose key a preflight lacks, the preflights of each
+// client address have a budget of their own. To exempt them instead, call IsPreflight in [Options.Skip].
+// Any client can send one, so the handler must then do no work for it.
 func IsPreflight(r *http.Request) bool {
-	return r.Method == http.MethodOptions && r.Header.Get("Origin") != "" && r.Header.Get("Access-Control-Request-Method") != ""
+	return r.Method == http.MethodOptions && r.Header.Get("Origin") != "" && r.Header.Get(requestMethodField) != "" &&
+		len(r.Header[route.OverrideHeader]) == 0
+}
+
+// isPreflight is [IsPreflight] for a Source.
+func isPreflight(src Source) bool {
+	requested := src.Header(requestMethodField)
+	if len(requested) == 0 { // Target can allocate
+		return false
+	}
+	method, _, _ := src.Target()
+	return IsPreflight(&http.Request{Method: method, Header: http.Header{
+		requestMethodField: requested, "Origin": src.Header("Origin"), route.OverrideHeader: src.Header(route.OverrideHeader),
+	}})
+}
+
+// preflightKey replaces the empty key for a preflight, or the browsers of all callers would share one budget.
+// A preflight cannot pass uncounted, because a handler that is registered without a method does its work for one.
+//
+// The rule does not know the proxies, so internal addresses count as such. No header's value has a line
+// break, so a caller cannot name another's key.
+func preflightKey(src Source, empty string) string {
+	client := hostAddress(unforged(src, src.RemoteAddr()))
+	network, _ := client.Prefix(min(client.BitLen(), 64)) // zero without an address
+	return "preflight " + network.String() + "\n" + empty
 }

@@ -37,7 +37,8 @@ warnings if the totals may be wrong. Behind a load balancer, list its networks i
 --trusted-proxies or in the rules file.
 
 A request is listed under each route that counts it. A path such as /a/../b can have
-several, so the routes may add up to more than the total.`,
+several, so the routes may add up to more than the total. Paths match as in forward auth,
+so /LOGIN and /login/ also count under /login. X-HTTP-Method-Override is not read.`,
 		Example: `  stint replay --config rules.yaml access.log access.log.1.gz
   kubectl logs deploy/web | stint replay --limit '60/min burst=20' --trusted-proxies 10.0.0.0/8
   grep 'POST /login' access.log | stint replay --limit 5/10min --count-status 401`,
