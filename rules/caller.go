@@ -28,8 +28,6 @@ type query struct {
 	tier string
 	addr netip.Addr
 
-	method string // of the current reading: the request's own, or an override
-
 	// These are set only under a route that counts by a wildcard.
 	path  string // the reading of the path in which wildcards are looked up
 	climb routing.Climb
