@@ -60,7 +60,7 @@ func TestAdmissionLifecycle(t *testing.T) {
 		{"the last cost counts", []step{wait, cost(9), cost(7), cost(-1), finish(200)}, usage{0, 7, 0}},
 		{"Context takes the cost", []step{wait, costInContext, finish(200)}, usage{0, 7, 0}},
 		{"Request takes the cost", []step{wait, costInRequest, finish(200)}, usage{0, 7, 0}},
-		{"nothing counts after Finish", []step{wait, cost(7), finish(200), cost(9), finish(401), abandon}, usage{0, 7, 0}},
+		{"only a cost counts after Finish", []step{wait, cost(7), finish(200), cost(9), finish(401), abandon}, usage{0, 9, 0}},
 		{"any goroutine ends it once", []step{wait, cost(7), together}, usage{1, 7, 0}},
 		{"abandoned after serving", []step{wait, abandon}, usage{1, 1, 0}},
 		{"abandoned before serving", []step{abandon}, usage{0, 0, 0}},

@@ -94,9 +94,10 @@ func TestShortRequestIsCountedOnlyAtItsEnd(t *testing.T) {
 		time.Sleep(9 * time.Second)
 		expectUsed(t, node, l, 1)
 		a.Finish(http.StatusOK)
-		a.SetCost(70)
 		time.Sleep(time.Minute)
 		expectUsed(t, node, l, 50)
+		a.SetCost(70)
+		expectUsed(t, node, l, 70)
 	})
 }
 
