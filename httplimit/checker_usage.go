@@ -30,6 +30,9 @@ func (c *Checker) Usage(r *http.Request, limit string) (stint.Usage, error) {
 	rule, a := &rules[i], c.m.newAdmission(r.Context())
 	a.http.r, a.src = r, &a.http
 	key, found, _ := rule.Key.read(a, rule.check)
+	if a.key.unadapted {
+		return stint.Usage{}, fmt.Errorf("the key of limit %s reads a framework's context: mount the adapter on this route too, and exempt it with Skip", limit)
+	}
 	if !found || key == "" {
 		return stint.Usage{}, fmt.Errorf("the request has no key under limit %s: call Usage after authentication", limit)
 	}

@@ -59,3 +59,17 @@ func TestUsageShowsTheCurrentPlan(t *testing.T) {
 		}
 	}
 }
+
+// The fallback of Or would otherwise show the usage of the caller's address.
+func TestUsageNeedsTheFrameworksContext(t *testing.T) {
+	var framework httplimit.Framework[string]
+	key := framework.Key(func(user string) string { return user }).Or(httplimit.Key{})
+	rules := []httplimit.Rule{{Limit: stint.PerDay(20).WithName("quota"), Key: key}}
+	checker, r := httplimit.CheckerOf(httplimit.Must(stinttest.Node(t), httplimit.Options{Rules: rules})), httptest.NewRequest("GET", "/", nil)
+	if _, err := checker.Usage(r, "quota"); !strings.Contains(fmt.Sprint(err), "adapter") {
+		t.Errorf("got %v, want an error that names the adapter", err)
+	}
+	if _, err := checker.Usage(framework.Attach(r, "acme"), "quota"); err != nil {
+		t.Error(err)
+	}
+}
