@@ -42,7 +42,7 @@ func TestBacklogDoesNotDenyKeyUnderItsLimit(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
-				l := quota(r, c.limit)
+				l := quota(r, c.limit+" mode=shared")
 				nodes := backlogCluster(r, l)
 				r.Net.Split(nodetest.IP(2))
 				heal := int(c.partition / c.every)
@@ -84,7 +84,7 @@ func TestBacklogsAddUp(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
-				l := quota(r, c.limit)
+				l := quota(r, c.limit+" mode=shared")
 				nodes, central := backlogCluster(r, l), r.Standalone()
 				r.Net.Split(nodetest.IP(2))
 				for _, take := range c.takes {

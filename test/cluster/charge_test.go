@@ -31,7 +31,7 @@ func checkHoursUsed(r *nodetest.Rig, want time.Duration, key string, l stint.Lim
 
 func TestChargeReachesLatePeers(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		nodes, l := r.Cluster(2), stint.PerDay(24).WithName("api")
+		nodes, l := r.Cluster(2), stint.PerDay(24).WithMode(stint.Shared).WithName("api")
 		r.Net.Cut(nodetest.IP(0), nodetest.IP(1))
 		r.Net.Cut(nodetest.IP(1), nodetest.IP(0))
 		chargeOrFail(r, nodes[0], "ann", l, 2400)
@@ -47,7 +47,7 @@ func TestChargeReachesLatePeers(t *testing.T) {
 
 func TestChargeWithoutOwner(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		nodes, l := r.Cluster(3), stint.PerDay(24).WithName("api").WithMode(stint.Owner).WithOnFailure(stint.FailClosed)
+		nodes, l := r.Cluster(3), stint.PerDay(24).WithMode(stint.Shared).WithName("api").WithMode(stint.Owner).WithOnFailure(stint.FailClosed)
 		r.Kill(0, nodes[0])
 		fallbacks := 0
 		for i := range 50 {

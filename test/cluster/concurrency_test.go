@@ -76,7 +76,7 @@ func TestTotalsUnderConcurrency(t *testing.T) {
 func TestNoNodeExceedsTheBurst(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
-		hundred := stint.PerDay(100).WithName("hundred")
+		hundred := stint.PerDay(100).WithMode(stint.Shared).WithName("hundred")
 		for _, n := range nodes {
 			var allowed atomic.Int64
 			var all sync.WaitGroup

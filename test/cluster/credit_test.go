@@ -139,7 +139,7 @@ func TestLateCopiesKeepTakes(t *testing.T) {
 }
 
 func TestStateFileOmitsOldRefunds(t *testing.T) {
-	withQuota(t, "100/10s algorithm=fixed-window", func(c *trio) {
+	withQuota(t, "100/10s algorithm=fixed-window mode=shared", func(c *trio) {
 		c.useFile(0)
 		c.start(0, 1)
 		for k := range 100 {

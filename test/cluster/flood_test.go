@@ -21,7 +21,7 @@ func TestFloodKeepsOtherLimitsUsage(t *testing.T) {
 		} {
 			t.Run(flood+"/"+name, func(t *testing.T) {
 				nodetest.Run(t, func(r *nodetest.Rig) {
-					billing, anonymous := quota(r, "1000/month calendar=month"), quota(r, flood).WithName("anonymous")
+					billing, anonymous := quota(r, "1000/month calendar=month"), quota(r, flood+" mode=shared").WithName("anonymous")
 					var nodes [2]*stint.Node
 					for i := range nodes {
 						cfg := r.Config(i)

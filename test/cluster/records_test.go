@@ -235,7 +235,7 @@ func TestConflictingSettlesAgree(t *testing.T) {
 func TestReleaseOutlastsRenewalsInLongPartition(t *testing.T) {
 	testkit.Long(t)
 	for _, others := range []int{0, 300} {
-		withShortMemory(t, stint.Concurrent(1).String(), func(c *trio, start func(...int)) {
+		withShortMemory(t, stint.Concurrent(1).WithMode(stint.Shared).String(), func(c *trio, start func(...int)) {
 			start(0, 1, 2)
 			h, err := c.nodes[2].Hold(c.Context(), "k", c.limit, 1, 30*time.Second)
 			c.must(err)

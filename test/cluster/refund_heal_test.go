@@ -16,7 +16,7 @@ func TestStaggeredHealKeepsRetryAfter(t *testing.T) {
 	const transit = 50 * time.Millisecond // a copy dates its events later by the network delay
 	for _, pause := range []time.Duration{time.Second, 3 * time.Second, 15 * time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
-			withRefundRig(t, "10/min", func(r *refundRig) {
+			withRefundRig(t, "10/min mode=shared", func(r *refundRig) {
 				others := []int{nodeB, nodeC, nodeD}
 				r.start(nodeA, nodeB, nodeC, nodeD)
 				for i := range r.running {

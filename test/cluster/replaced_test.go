@@ -28,7 +28,7 @@ func TestDiscardedUsageCountsOnlyIfThePeerReturns(t *testing.T) {
 					r.Kill(1, b)
 					open(2)
 				}
-				taken := nodetest.CountAllowed(a, "ann", stint.PerSecond(10).WithName("burst"), 7)
+				taken := nodetest.CountAllowed(a, "ann", stint.PerSecond(10).WithMode(stint.Shared).WithName("burst"), 7)
 				time.Sleep(90 * time.Second)
 				s := a.Stats()
 				if s.Forgiven != 0 {

@@ -16,7 +16,7 @@ func noRefillLimits(t *testing.T, events int64) (limits []stint.Limit) {
 		"1/h burst=%d", "1/h burst=%d algorithm=leaky-bucket", "%d/24h algorithm=fixed-window",
 		"%d/24h algorithm=sliding-window", "%d/24h algorithm=sliding-log",
 	} {
-		l, err := stint.ParseLimit(fmt.Sprintf(form, events))
+		l, err := stint.ParseLimit(fmt.Sprintf(form+" mode=shared", events))
 		if err != nil {
 			t.Fatal(err)
 		}
