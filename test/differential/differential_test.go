@@ -33,6 +33,7 @@ var modes = []modeSamples{
 	{stint.Shared, samples{sample{20, 5}, sample{120, 3}, sample{1000, 12}}},  // 3.9%, 2.4%
 	{stint.Owner, samples{sample{20, 4.2}, sample{80, 3}, sample{1000, 12}}},  // 3.5% to 3.8%, 2.2% to 2.4%
 	{stint.Strict, samples{sample{10, 1}, sample{20, 4.7}, sample{1000, 12}}}, // 0.45%, 3.7%
+	{stint.Auto, samples{sample{20, 5}, sample{80, 3.5}, sample{1000, 12}}},   // 3.8%, 2.6%
 }
 
 func TestMain(m *testing.M) {
@@ -78,7 +79,7 @@ func TestFailsWithoutRepair(t *testing.T) {
 			without := with
 			without.skipRepair = true
 			for seed := 1; seed <= 200; seed++ {
-				s := generate(seed)
+				s := with.adapt(generate(seed))
 				has := func(a action) bool { return slices.ContainsFunc(s.steps, func(s step) bool { return s.action == a }) }
 				if !has(partition) || !has(leave) {
 					continue // unlikely to need repair
@@ -109,7 +110,7 @@ func newEnvironment(t *testing.T, mode stint.Mode) environment {
 func (e environment) runSeeds(t *testing.T, generate func(seed int) script, first int, more func(done int) bool) (sum summary) {
 	defer func() { t.Logf("from seed %d: %v", first, sum) }()
 	for seed := first; more(sum.runs); seed++ {
-		r := e.execute(t, generate(seed))
+		r := e.execute(t, e.adapt(generate(seed)))
 		sum.add(r)
 		switch {
 		case r.failure == nil && singleSeed():

@@ -14,8 +14,9 @@
 // what is derived from the script and from acknowledgments (knowledge_test.go), and the allowed error
 // from that and the reference (bound_test.go). Neither uses the counts under test.
 //
-// The scripts run in shared, owner and strict mode. The bound on the sum of errors is close for the seeds
-// from 1, and wider for others. -v prints that sum, and how many keys had a bound above zero.
+// The scripts run in shared, owner and strict mode, and in the default mode with smaller rates, so that keys
+// gain and lose their owners. The bound on the sum of errors is close for the seeds from 1, and wider for
+// others. -v prints that sum, and how many keys had a bound above zero.
 //
 // Operations use only the public API. Checks also read each node's table, because in owner and
 // strict mode one party answers for all nodes.

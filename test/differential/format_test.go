@@ -122,7 +122,7 @@ func (f *scriptFile) parseLine(words []string) (err error) {
 		for _, name := range args {
 			i := slices.IndexFunc(modes, func(m modeSamples) bool { return m.mode.String() == name })
 			if i < 0 {
-				return fmt.Errorf("unknown mode %q: use shared, owner or strict", name)
+				return fmt.Errorf("unknown mode %q: use auto, shared, owner or strict", name)
 			}
 			f.modes = append(f.modes, modes[i].mode)
 		}

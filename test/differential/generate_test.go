@@ -3,9 +3,12 @@ package differential_test
 import (
 	"fmt"
 	"math/bits"
+	"regexp"
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/stint-go/stint"
 )
 
 const defaultKeyCount = 3
@@ -62,6 +65,33 @@ func generate(seed int) script {
 		return g.script
 	}).Example(seed)
 	s.seed = seed
+	return s
+}
+
+var multipleOfTen = regexp.MustCompile(`(^\d+|burst=\d+)0\b`)
+
+// adapt returns s for the environment's mode. For mode Auto, it divides rates and amounts by ten, and raises the
+// largest cap. Each family then has rates with an owner and without, and plans move keys between the two.
+func (e environment) adapt(s script) script {
+	if e.mode != stint.Auto {
+		return s
+	}
+	scale := func(rate string) string {
+		if rate == "10 algorithm=concurrency" {
+			return "200 algorithm=concurrency"
+		}
+		return multipleOfTen.ReplaceAllString(rate, "$1")
+	}
+	for i := range s.limits {
+		s.limits[i].rate = scale(s.limits[i].rate)
+	}
+	for i := range s.steps {
+		step := &s.steps[i]
+		step.rate = scale(step.rate)
+		if step.counter.limit != limitName(slotFamily) {
+			step.n = (step.n + 9) / 10
+		}
+	}
 	return s
 }
 

@@ -140,9 +140,12 @@ func (r *run) call(n *node, side int, s step) (a answer) {
 	return a
 }
 
+// hasOwners reports whether a key may have an owner. In mode Auto, a plan or a changed limit can give any key one.
+func (r *run) hasOwners() bool { return r.mode == stint.Owner || r.mode == stint.Auto }
+
 // deciders returns the nodes that may execute an operation that is called on n.
 func (r *run) deciders(n *node) []*node {
-	if r.mode == stint.Owner {
+	if r.hasOwners() {
 		return r.neighbors(n)
 	}
 	return []*node{n}
@@ -173,7 +176,7 @@ func (r *run) resolve(s *step) *node {
 			continue
 		}
 		needed := r.updates
-		if r.mode == stint.Owner && r.hasBrokenLink(r.group(n)) {
+		if r.hasOwners() && r.hasBrokenLink(r.group(n)) {
 			needed = c.updates // owners act on both ends of the link
 		}
 		if r.bothSides || allExpect(r.deciders(n), needed) {
@@ -230,7 +233,11 @@ func (r *run) operate(s step) {
 	changed := s.action != peek && (got.ok || want.ok || took > 0 && (s.action == takeAll || s.action == wait))
 	repeats := r.mayRepeat(n, s, took, got)
 	changed = changed || repeats
-	onBoundary := slices.ContainsFunc(counters, func(c *counter) bool { return r.nearBoundary(c, began, 0) })
+	since := began
+	if r.slowLink && r.hasOwners() { // an owner's copy of an override ends later by its time in transit
+		since = began.Add(-slowDelay)
+	}
+	onBoundary := slices.ContainsFunc(counters, func(c *counter) bool { return r.nearBoundary(c, since, 0) })
 	otherRules := slices.ContainsFunc(counters, (*counter).rulesUncertain)
 	comparable := informed && !repeats && !cannotBorrow && !onBoundary && !otherRules && (got.ok == want.ok || !marginal)
 	if changed && (!informed || !allExpect(deciders, r.updates)) {
@@ -262,7 +269,7 @@ func (r *run) operate(s step) {
 // mayActAsShared reports whether the scenario explains that a decision from source was made as in shared
 // mode: its owner or store has failed, or the peers' changed definitions have not yet arrived.
 func (r *run) mayActAsShared(source stint.Source) bool {
-	if r.mode == stint.Owner && source == stint.SourceShared {
+	if r.hasOwners() && source == stint.SourceShared {
 		return !r.limitSetAt.IsZero() && (r.faulty || time.Since(r.limitSetAt) < time.Second)
 	}
 	return r.faulty && source == stint.SourceFallback
@@ -290,7 +297,7 @@ func (r *run) mayRepeat(n *node, s step, took time.Duration, got answer) bool {
 	} else if r.slowLink {
 		timeout = slowLinkTimeout
 	}
-	return r.mode == stint.Owner && !idempotent && took >= timeout && unreachable
+	return r.hasOwners() && !idempotent && took >= timeout && unreachable
 }
 
 // marginal reports whether usage within the tolerance and the bound could change the reference's

@@ -15,6 +15,7 @@ func TestSimultaneous(t *testing.T) {
 	for _, m := range []modeSamples{ // with the measured errors of the quick and sweep samples
 		{stint.Shared, samples{sample{4, 16.5}, sample{16, 15}, sample{100, 17}}}, // 13.1%, 12.2%
 		{stint.Owner, samples{sample{4, 1.3}, sample{16, 1}, sample{100, 2.2}}},   // 0.6% to 0.9% in both
+		{stint.Auto, samples{sample{2, 8}, sample{16, 7}, sample{100, 17}}},       // 5.2%, 4.6%
 	} {
 		t.Run(m.mode.String(), func(t *testing.T) {
 			newEnvironment(t, m.mode).runSample(t, simultaneous, m.samples)

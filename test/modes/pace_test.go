@@ -86,7 +86,8 @@ func TestDisconnectedClientsKeepThePace(t *testing.T) {
 			most = max(most, end-i)
 		}
 		bound, least := perSecond, 20*perSecond
-		if l.Mode == stint.Shared { // takes within the replication lag can get the same place, also if no client leaves
+		// A burst of 300 is shared by default. Takes within the replication lag can then get the same place, also if no client leaves.
+		if l.Mode == stint.Shared || l.Mode == stint.Auto {
 			bound += len(nodes) - 1
 		}
 		if most > bound || len(served) < least {

@@ -47,6 +47,7 @@ var variants = []variant{
 	{"shared", "mode=shared", cluster, []stint.Source{stint.SourceShared}, noBorrowing},
 	{"owner alone", "mode=owner", standalone, []stint.Source{stint.SourceOwner}, 0},
 	{"owner", "mode=owner", cluster, []stint.Source{stint.SourceOwner}, 0},
+	{"default", "", cluster, []stint.Source{stint.SourceOwner, stint.SourceShared}, noBorrowing},
 	{"strict", "mode=strict", withStore, inStore, 0},
 	{"strict near", "mode=strict near=0.5", withStore, inStore, writesLater},
 	{"strict leases", "mode=strict near=0.9", aloneWithStore, inStore, 0},

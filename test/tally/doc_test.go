@@ -3,6 +3,7 @@
 //
 // The traffic is takes, holds, refunds and resets for 2,000 keys, sent to every node in virtual time.
 // Afterwards, every node's counts must equal the tally, and no node may list a problem.
+// The scenarios also run on limits without a mode, whose keys move between small and large plans.
 //
 // # Tolerances
 //

@@ -47,6 +47,8 @@ type service struct {
 	beforeReady bool          // pods get traffic as soon as they start
 	hotKeys     int           // they get a third of the requests
 	usesRedis   bool          // and it may fail
+	plans       bool          // keys change their plans
+	checked     []stint.Limit // the first limits, whose counts must equal the tally
 	limits      func(version int) []stint.Limit
 	configure   func(*pod, *stint.Config)
 
@@ -78,7 +80,7 @@ type pod struct {
 func run(t *testing.T, f func(s *service)) {
 	seed := testkit.Seed(t)
 	testkit.Bubble(t, func(t *testing.T) {
-		s := &service{T: t, discovery: dns, interval: 20 * time.Millisecond, net: memnet.New(seed), tally: newTally(), seed: seed, limits: limits}
+		s := &service{T: t, discovery: dns, interval: 20 * time.Millisecond, net: memnet.New(seed), tally: newTally(), seed: seed, limits: limits, checked: limits(0)}
 		s.history = newHistory(t)
 		s.net.SetFaults(memnet.Faults{Delay: 500 * time.Microsecond, Jitter: 500 * time.Microsecond})
 		defer func() {
@@ -243,7 +245,7 @@ func (s *service) difference() string {
 		mostUndone = maxUndoneInConflict
 	}
 	lossListed := slices.ContainsFunc(s.pods, func(p *pod) bool { return slices.ContainsFunc(p.Problems(), isLoss) })
-	for i, l := range limits(0) {
+	for i, l := range s.checked {
 		for k := range keys {
 			a := account{l.Name, keyName(k)}
 			least, most := s.tally.bounds(a)
@@ -252,7 +254,7 @@ func (s *service) difference() string {
 			}
 			var counts []int64
 			for _, p := range s.pods {
-				counts = append(counts, p.limiters[i].Limit().Burst-p.limiters[i].Peek(a.key).Remaining)
+				counts = append(counts, p.limiters[i].LimitFor(a.key).Burst-p.limiters[i].Peek(a.key).Remaining)
 			}
 			low, high := slices.Min(counts), slices.Max(counts)
 			if low == high && high > most && high <= most+s.tally.mayUndo(a) && undone < mostUndone {

@@ -28,10 +28,15 @@ func limits(version int) []stint.Limit {
 		return l.WithName(name)
 	}
 	return []stint.Limit{
-		parse("window", fmt.Sprint(1_000_000+version, "/month calendar=month")),
+		parse("window", fmt.Sprint(1_000_000+version, "/month calendar=month mode=shared")),
 		parse("owned", "1000000/month calendar=month mode=owner"),
-		{Name: "bucket", Events: 1, Per: 30 * 24 * time.Hour, Burst: 800},
+		{Name: "bucket", Events: 1, Per: 30 * 24 * time.Hour, Burst: 800, Mode: stint.Shared},
 	}
+}
+
+// mayHaveOwner reports whether another pod may decide a key of l.
+func mayHaveOwner(l *stint.Limiter) bool {
+	return l.Limit().Mode == stint.Owner || l.Limit().Mode == stint.Auto
 }
 
 // serve makes requests on p until ctx ends.
@@ -49,6 +54,9 @@ func (s *service) serve(ctx context.Context, p *pod, random *rand.Rand) {
 		}
 		l := p.limiters[random.IntN(len(p.limiters))]
 		key, n := s.pickKey(random), 1+random.Int64N(3)
+		if s.plans {
+			s.changePlan(l, key, random)
+		}
 		switch err := s.request(p, l, key, n, random.IntN(100)); {
 		case err == nil:
 		case s.usesRedis && errors.As(err, new(*stint.StoreError)) && !s.mayHaveApplied(l, err):
@@ -77,7 +85,7 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 	ctx, a := context.Background(), account{l.Limit().Name, key}
 	told := func(kind changeKind, amount int64) {
 		c := change{account: a, amount: amount, kind: kind, pod: p}
-		if l.Limit().Mode == stint.Owner {
+		if mayHaveOwner(l) {
 			c.pod = nil
 		}
 		s.tally.add(c)
@@ -151,7 +159,7 @@ func (s *service) mayHaveApplied(l *stint.Limiter, err error) bool {
 	if failure, ok := errors.AsType[*stint.StoreError](err); ok {
 		return s.usesRedis && failure.Unknown
 	}
-	return err != nil && s.faulty && l.Limit().Mode == stint.Owner && strings.Contains(err.Error(), "may have been applied")
+	return err != nil && s.faulty && mayHaveOwner(l) && strings.Contains(err.Error(), "may have been applied")
 }
 
 // mayReset reports whether an account may be reset, which happens at most once. Two resets that

@@ -39,7 +39,7 @@ func (r run) denials(c *caller) (tolerated int, beyond []request) {
 // mayDeny reports whether c's request i does not fit in the limit, beside the most that the others may count.
 func (r run) mayDeny(c *caller, i int) bool {
 	d, limit := c.requests[i], c.limit
-	limit.Events = events
+	limit.Events = events * r.mode.unit
 	if r.fault.name == "raise" && d.start.After(r.ended) {
 		limit.Events *= 2
 	}

@@ -15,7 +15,7 @@ func (r run) excess(c *caller) (most int, at time.Time) {
 	grants := c.grants()
 	for i, g := range grants {
 		limit := c.limit
-		limit.Events = events
+		limit.Events = events * r.mode.unit
 		if r.fault.name == "raise" && g.end.After(r.began) {
 			limit.Events *= 2
 		}
@@ -84,7 +84,7 @@ func (r run) mayBePending(earlier, g request) bool {
 // split reports whether two grants may be from different sides of a partition. The first replica is one side.
 func (r run) split(a, b request) bool {
 	return r.fault.splits && r.during(a, healTime) && r.during(b, healTime) &&
-		(r.mode.Mode == stint.Owner || (a.replica == 0) != (b.replica == 0)) // any replica may have asked the first one
+		(r.mode.hasOwners() || (a.replica == 0) != (b.replica == 0)) // any replica may have asked the first one
 }
 
 // mayLose reports whether the fault may have erased an earlier grant for good by the time of g.
