@@ -142,6 +142,11 @@ func TestStateFilesOfACluster(t *testing.T) {
 	left(40)
 	all[2].kill()
 	do(all[1], "take", 4)
+	// The killed process may own the key, and a return fails if it is written to that process's connection.
+	// A peek uses the same connection, so afterwards the caller knows that it is closed.
+	if _, err := all[0].remaining("daily", "u"); err != nil {
+		t.Fatal(err)
+	}
 	do(all[0], "return", 7)
 	all[2] = start(2, all[0].gossip, all[1].gossip)
 	met()
