@@ -13,7 +13,7 @@ func BenchmarkCharge(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer node.Close(b.Context())
-	wide, narrow := node.Limiter(stint.PerSecond(1e9)), node.Limiter(stint.PerSecond(1))
+	wide, narrow := node.Limiter(stint.PerSecond(1e9)), node.Limiter(stint.PerSecond(1).WithMode(stint.Shared))
 	b.Run("take", func(b *testing.B) {
 		for b.Loop() {
 			wide.Allow("ann")

@@ -56,7 +56,7 @@ func BenchmarkColdKeys(b *testing.B) {
 
 func coldKeys(b *testing.B, text string) {
 	const size, rate = 3, 10_000
-	limit, err := stint.ParseLimit(text)
+	limit, err := stint.ParseLimit(text + " mode=shared")
 	if err != nil {
 		b.Fatal(err)
 	}
