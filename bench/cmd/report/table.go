@@ -142,6 +142,10 @@ func figure(x float64, unit string) string {
 	if digits > 0 && unit != "%" {
 		text = strings.TrimRight(strings.TrimRight(text, "0"), ".")
 	}
+	return separateThousands(text)
+}
+
+func separateThousands(text string) string {
 	whole, _, _ := strings.Cut(text, ".")
 	for i := len(whole) - 3; i > 0 && whole[i-1] != '-'; i -= 3 {
 		text = text[:i] + "," + text[i:]

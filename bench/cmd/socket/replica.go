@@ -26,10 +26,16 @@ const (
 	replicaVariable = "BENCH_REPLICA"
 	redisVariable   = "BENCH_REDIS" // the address of its Redis
 
-	limitEvents = 100 // per minute
+	smallLimit, largeLimit = 100, 1000 // per minute
 )
 
-var modes = map[string]stint.Mode{"shared": stint.Shared, "owner": stint.Owner, "strict": stint.Strict}
+// limitOf returns a service's limit per minute. The services "shared" and "owner" name no mode, so the size selects it.
+func limitOf(service string) int64 {
+	if service == "shared" {
+		return largeLimit
+	}
+	return smallLimit
+}
 
 func gossips(service string) bool   { return service == "shared" || service == "owner" }
 func usesRedis(service string) bool { return service == rival || service == "strict" }
@@ -56,7 +62,7 @@ func newService(name, redisAddr string) (http.Handler, error) {
 	case baseline:
 		mux.Handle("/", hello)
 	case "httprate":
-		mux.Handle("/", httprate.LimitBy(limitEvents, time.Minute, forwardedAddress)(hello))
+		mux.Handle("/", httprate.LimitBy(smallLimit, time.Minute, forwardedAddress)(hello))
 	case rival:
 		mux.Handle("/", withRedisRate(redisAddr, hello))
 	case "shared", "owner", "strict":
@@ -64,7 +70,10 @@ func newService(name, redisAddr string) (http.Handler, error) {
 		if err != nil {
 			return nil, err
 		}
-		limit := stint.PerMinute(limitEvents).WithName("api").WithMode(modes[name])
+		limit := stint.PerMinute(limitOf(name)).WithName("api")
+		if name == "strict" {
+			limit = limit.WithMode(stint.Strict)
+		}
 		mux.Handle("/", httplimit.Must(node, httplimit.PerClient(limit, "127.0.0.1"))(hello))
 		currentStatus = func() status { return statusOf(node) }
 	default:
@@ -84,12 +93,12 @@ func withRedisRate(addr string, next http.Handler) http.HandlerFunc {
 	limiter := redis_rate.NewLimiter(redis.NewClient(&redis.Options{Addr: addr}))
 	return func(w http.ResponseWriter, r *http.Request) {
 		key, _ := forwardedAddress(r)
-		res, err := limiter.Allow(r.Context(), key, redis_rate.PerMinute(limitEvents))
+		res, err := limiter.Allow(r.Context(), key, redis_rate.PerMinute(smallLimit))
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
-		w.Header().Set("X-RateLimit-Limit", strconv.Itoa(limitEvents))
+		w.Header().Set("X-RateLimit-Limit", strconv.Itoa(smallLimit))
 		w.Header().Set("X-RateLimit-Remaining", strconv.Itoa(res.Remaining))
 		w.Header().Set("X-RateLimit-Reset", strconv.FormatInt(time.Now().Add(res.ResetAfter).Unix(), 10))
 		if res.Allowed == 0 {
@@ -121,6 +130,7 @@ func openNode(redisAddr string) (*stint.Node, error) {
 // A status is what a node knows, by which a measurement is checked.
 type status struct {
 	Peers     int   // with a session established
+	Forwarded int64 // requests to the owners of keys
 	Fallbacks int64 // decisions of a failure policy, which save their round trip
 }
 
@@ -132,6 +142,7 @@ func statusOf(node *stint.Node) (s status) {
 	}
 	stats := node.Stats()
 	if stats.Owner != nil {
+		s.Forwarded = stats.Owner.Forwarded
 		for _, n := range stats.Owner.Fallbacks {
 			s.Fallbacks += n
 		}

@@ -36,7 +36,8 @@ func TestSmoke(t *testing.T) {
 			t.Errorf("%s: got %v %% of a core", name, cpu)
 		}
 		// Each limiter must count: the heavy caller gets its limit, but not all that it asks for.
-		if got := value(name, "heavy", "x") * limitEvents; got < limitEvents || (got == heavyRequests) != (name == baseline) {
+		limit := float64(limitOf(name))
+		if got := value(name, "heavy", "x") * limit; got < limit || (got == heavyRequests) != (name == baseline) {
 			t.Errorf("%s: the heavy caller got %v of %d requests", name, got, heavyRequests)
 		}
 	}
