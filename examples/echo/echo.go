@@ -25,7 +25,7 @@ func Router(taker stint.Taker, valid func(user, password string) bool) (http.Han
 		return nil, err
 	}
 	logins, err := echolimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
-		Limit:   stint.PerHour(5).WithName("logins").WithMode(stint.Owner), // one node decides, so parallel guesses cannot overshoot
+		Limit:   stint.PerHour(5).WithName("logins"),
 		Key:     echolimit.ClientIP(),
 		Outcome: httplimit.CountStatus(http.StatusUnauthorized),
 	}}})

@@ -24,7 +24,7 @@ func App(taker stint.Taker, valid func(user, password string) bool) (*fiber.App,
 		return nil, err
 	}
 	logins, err := fiberlimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
-		Limit:   stint.PerHour(5).WithName("logins").WithMode(stint.Owner), // one node decides, so parallel guesses cannot overshoot
+		Limit:   stint.PerHour(5).WithName("logins"),
 		Key:     fiberlimit.ClientIP(),
 		Outcome: httplimit.CountStatus(http.StatusUnauthorized),
 	}}})

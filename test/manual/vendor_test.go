@@ -15,7 +15,7 @@ import (
 
 // waitForMailVendor is the sample under "Wait instead of being denied" in docs/reference/limits.md.
 func waitForMailVendor(ctx context.Context, node *stint.Node, account string) error {
-	perMinute := stint.Limit{Events: 40, Per: 61 * time.Second, Algorithm: stint.SlidingLog}.WithName("mail-minute").WithMode(stint.Owner)
+	perMinute := stint.Limit{Events: 40, Per: 61 * time.Second, Algorithm: stint.SlidingLog}.WithName("mail-minute")
 	perDay := stint.PerDay(4950).WithAlgorithm(stint.FixedWindow).WithName("mail-day").WithMode(stint.Owner)
 	err := node.WaitAll(ctx, []stint.Take{{Limit: perMinute, Key: account}, {Limit: perDay, Key: account}})
 	return err
