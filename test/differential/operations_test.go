@@ -267,9 +267,10 @@ func (r *run) operate(s step) {
 }
 
 // mayActAsShared reports whether the scenario explains that a decision from source was made as in shared
-// mode: its owner or store has failed, or the peers' changed definitions have not yet arrived.
+// mode: its owner or store has failed, or the peers' changed definitions have not yet arrived. Each definition then has
+// an owner of its own, and neither lends.
 func (r *run) mayActAsShared(source stint.Source) bool {
-	if r.hasOwners() && source == stint.SourceShared {
+	if r.hasOwners() && (source == stint.SourceShared || source == stint.SourceOwner) {
 		return !r.limitSetAt.IsZero() && (r.faulty || time.Since(r.limitSetAt) < time.Second)
 	}
 	return r.faulty && source == stint.SourceFallback
