@@ -133,14 +133,6 @@ func TestStateFileRefused(t *testing.T) {
 				r.Errorf("%s: the rejected file was not preserved: %v", tt.name, err)
 			}
 		}
-		other := r.Open(stint.Config{StateFile: whole, HashSeed: []byte("0123456789abcdef")})
-		r.CheckRemaining(100, "ann", l, other)
-		other.Close(bg)
-		n, _ = openWithState(r, whole) // with the right seed again
-		n.Close(bg)
-		if got, err := os.ReadFile(whole + ".refused"); !bytes.Equal(got, data) {
-			r.Errorf("the counts from before the wrong seed are lost: %v", err)
-		}
 	})
 }
 
@@ -336,26 +328,38 @@ func TestStateFileForgetsOldLimits(t *testing.T) {
 	})
 }
 
+// tear removes the end of a file, and returns what the file held before.
+func tear(r *nodetest.Rig, file string) []byte {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		r.Fatal(err)
+	}
+	if err := os.WriteFile(file, data[:len(data)-3], 0o600); err != nil {
+		r.Fatal(err)
+	}
+	return data
+}
+
 func listsRejectedFile(n *stint.Node, file string) bool {
 	return slices.ContainsFunc(n.Problems(), func(p stint.Problem) bool {
 		return p.Kind == stint.ProblemLoss && strings.Contains(p.Remedy, filepath.Base(file)+".refused")
 	})
 }
 
-// All nodes restart with another hash seed, and the operator then follows the remedy.
+// All nodes restart with damaged files, and the operator then follows the remedy.
 func TestRejectedStateFileIsAProblem(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		nodetest.Run(t, func(r *nodetest.Rig) {
 			dir, l := r.TempDir(), nodetest.NoRefill(100)
 			file := func(i int) string { return filepath.Join(dir, fmt.Sprint("state", i)) }
-			run := func(seed string, rejected bool, remaining int64) {
+			run := func(rejected bool, remaining int64) {
 				var nodes []*stint.Node
 				for i := range size {
 					cfg := r.Config(i)
 					if size == 1 {
 						cfg = stint.Config{MaxKeys: nodetest.MaxKeys}
 					}
-					cfg.StateFile, cfg.HashSeed = file(i), bytes.Repeat([]byte(seed), 16)
+					cfg.StateFile = file(i)
 					nodes = append(nodes, r.Open(cfg))
 				}
 				time.Sleep(3 * time.Second)
@@ -364,19 +368,23 @@ func TestRejectedStateFileIsAProblem(t *testing.T) {
 				r.Sync()
 				for i, n := range nodes {
 					if listsRejectedFile(n, file(i)) != rejected {
-						r.Errorf("node %d of %d, with seed %s: problems %v", i, size, seed, n.Problems())
+						r.Errorf("node %d of %d: problems %v", i, size, n.Problems())
 					}
 					n.Close(bg)
 				}
 			}
-			run("a", false, 100)
-			run("b", true, 100)
+			run(false, 100)
+			var backups [][]byte
 			for i := range size {
-				if err := os.Rename(file(i)+".refused", file(i)); err != nil {
+				backups = append(backups, tear(r, file(i)))
+			}
+			run(true, 100)
+			for i := range size {
+				if err := os.WriteFile(file(i), backups[i], 0o600); err != nil {
 					r.Fatal(err)
 				}
 			}
-			run("a", false, 70)
+			run(false, 70)
 		})
 	}
 }
@@ -386,7 +394,8 @@ func TestRejectedStateFileIsNoProblemIfAPeerHasTheCounts(t *testing.T) {
 		first, cfg, l := r.Open(r.Config(0)), r.Config(1), nodetest.NoRefill(100)
 		first.AllowN("ann", l, 30)
 		cfg.StateFile = filepath.Join(r.TempDir(), "state")
-		r.Open(stint.Config{MaxKeys: nodetest.MaxKeys, StateFile: cfg.StateFile, HashSeed: bytes.Repeat([]byte("b"), 16)}).Close(bg)
+		r.Open(stint.Config{MaxKeys: nodetest.MaxKeys, StateFile: cfg.StateFile}).Close(bg)
+		tear(r, cfg.StateFile)
 		second := r.Open(cfg)
 		if _, err := os.Stat(cfg.StateFile + ".refused"); err != nil {
 			r.Fatal(err)
