@@ -386,7 +386,7 @@ func TestOperatorsNameCallers(t *testing.T) {
 	}
 	server := redistest.Start(t)
 	for i, c := range namedCases() {
-		if !slices.Contains([]string{"Or, first", "Join", "plans", "Or of a secret", "rules override"}, c.about) {
+		if !slices.Contains([]string{"Or, first", "Join", "plans", "SourceKey", "rules override"}, c.about) {
 			continue
 		}
 		t.Run(c.about+"/strict", func(t *testing.T) {
