@@ -20,11 +20,12 @@ import (
 // forward, because its monotonic clock stops. The simulator tests suspends during which other nodes keep running.
 type machines struct {
 	*nodetest.Rig
-	limit stint.Limit
-	nodes []*stint.Node
-	ahead []atomic.Int64 // by how much each wall clock is ahead of virtual time
-	logs  []bytes.Buffer
-	dir   string // for state files, if not empty
+	limit     stint.Limit
+	nodes     []*stint.Node
+	ahead     []atomic.Int64 // by how much each wall clock is ahead of virtual time
+	suspended []atomic.Int64 // how much of that each operating system reports as a suspend
+	logs      []bytes.Buffer
+	dir       string // for state files, if not empty
 }
 
 const dailyQuota = "1000/day calendar=day"
@@ -36,6 +37,7 @@ func withMachines(t *testing.T, size int, limit string, f func(m *machines)) {
 			f(&machines{
 				Rig: r, limit: quota(r, limit),
 				nodes: make([]*stint.Node, size), ahead: make([]atomic.Int64, size), logs: make([]bytes.Buffer, size),
+				suspended: make([]atomic.Int64, size),
 			})
 		})
 	})
@@ -62,6 +64,7 @@ func (m *machines) open(i int) {
 	cfg.Transport = configuredTransport{cfg.Transport, func(cfg *replica.Config) {
 		wall := cfg.Wall
 		cfg.Wall = func() int64 { return wall() + m.ahead[i].Load() }
+		cfg.Suspended = m.suspended[i].Load
 	}}
 	m.nodes[i] = m.Open(cfg)
 	m.nodes[i].Limiter(m.limit)
@@ -140,7 +143,11 @@ func TestQuotaRenewsDuringSuspendedNights(t *testing.T) {
 				m.Errorf("%s lists %+v", n.Name(), problems)
 			}
 		}
-		m.checkWarnings(1)
+		if len(m.nodes) == 1 {
+			m.checkWarnings(0) // nothing has stood still
+		} else {
+			m.checkWarnings(1)
+		}
 	})
 }
 
