@@ -119,6 +119,11 @@ func moved(t *testing.T) *outage {
 	slot := c.Slot(key)
 	home := slot * 3 / 16384
 	s, other := c.Primaries[home], c.Primaries[(home+1)%3]
+	for _, tag := range []string{"0", "1", "2", "3"} { // Open would fail if it found one of these elsewhere
+		if n := c.Slot(tag); c.Primaries[n*3/16384] != s {
+			c.Move(n, c.Primaries[n*3/16384], s, nil)
+		}
+	}
 	return &outage{
 		cause: stint.CauseMoved, server: s,
 		begin: func() { c.Move(slot, s, other, nil) },

@@ -41,9 +41,9 @@ func TestServiceConnectionsAreReplacedOnce(t *testing.T) {
 			c := redis.NewClient(&redis.Options{Addr: redistest.Start(t).Addr(), OnConnect: count})
 			c.Ping(t.Context())
 			use(t.Context(), c)
-			s := store(t, c)
 			guardOf(c).nodeTimeout.Store(int64(time.Minute))
 			dials.Store(0)
+			s := store(t, c) // its first call replaces the connection
 			for range 5 {
 				if err := s.Ping(t.Context()); err != nil {
 					t.Fatal(err)

@@ -89,6 +89,7 @@ func TestHooksBeforeAndAfterNew(t *testing.T) {
 	var before, after scriptCounter
 	c.AddHook(&before)
 	s := store(t, c)
+	before.Store(0) // strict.New has tried the settings
 	take := func(direct bool) {
 		t.Helper()
 		if _, err := s.Take(t.Context(), "ann", stint.PerDay(10), 1); err != nil {
