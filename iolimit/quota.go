@@ -13,17 +13,23 @@ import (
 
 const (
 	maxSilence = time.Hour
+	// maxPace is the longest wait of a stream that makes small calls within a slow rate, and so is not exhausted.
+	maxPace = time.Minute
 
 	// A check can cost a round trip, so only a stream that is held up makes one, and then at growing intervals.
 	firstCheck       = time.Second
 	maxCheckInterval = time.Minute
 )
 
-// exhausted returns an error if the key has no room for n bytes within maxSilence, and the bytes that it has left.
-func (a *account) exhausted(ctx context.Context, n int) (left int, err error) {
+// exhausted returns an error if the key has no room for n bytes within maxSilence, nor for the caller's
+// want within maxPace. It also returns the bytes that the key has left.
+func (a *account) exhausted(ctx context.Context, n, want int) (left int, err error) {
 	d, err := a.limiter.PeekContext(ctx, a.key, int64(n))
 	if err != nil || d.RetryAfter <= maxSilence || d.RetryAfter == stint.Never {
 		return 0, nil // the wait itself reports a failure or a block
+	}
+	if small, err := a.limiter.PeekContext(ctx, a.key, int64(min(want, n))); err != nil || small.RetryAfter <= maxPace {
+		return 0, nil
 	}
 	return int(min(d.Remaining, int64(n))), &stint.WaitError{Wait: d.RetryAfter}
 }
@@ -34,10 +40,10 @@ func (m *meter) waitUnlessExhausted(n int) error {
 	ctx, cancel := context.WithCancelCause(m.ctx)
 	defer cancel(nil)
 
-	probe := m.probe
+	probe, want := m.probe, m.want
 	watch := time.AfterFunc(firstCheck, func() {
 		for pause := firstCheck; ctx.Err() == nil; pause = min(2*pause, maxCheckInterval) {
-			if _, err := m.account.exhausted(ctx, probe); err != nil {
+			if _, err := m.account.exhausted(ctx, probe, want); err != nil {
 				cancel(err)
 			}
 			select {
@@ -61,6 +67,6 @@ func (m *meter) remainder() int {
 	if m.gotRemainder {
 		return 0
 	}
-	left, _ := m.account.exhausted(m.ctx, m.probe)
+	left, _ := m.account.exhausted(m.ctx, m.probe, m.want)
 	return left
 }

@@ -101,3 +101,17 @@ func TestSlowBandwidthKeepsStreamsWaiting(t *testing.T) {
 		})
 	}
 }
+
+// The key has no room for a whole chunk within an hour, but each of these writes is due in two seconds.
+func TestSmallWritesWithinTheRateContinue(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		l := r.Cluster(1)[0].Limiter(stint.PerDay(500_000))
+		l.AllowN("k", 500_000)
+		w := iolimit.NewWriter(r.Context(), io.Discard, l, "k")
+		for range 10 {
+			if n, err := w.Write(make([]byte, 12)); err != nil {
+				r.Fatalf("got %v after %d bytes", err, n)
+			}
+		}
+	})
+}
