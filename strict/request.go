@@ -55,15 +55,16 @@ type request struct {
 	nodeHistory storeapi.History // covers the key's overrides, so it takes precedence over Store.histories
 
 	// Brought up to date before each attempt.
-	window bounds // of a calendar limit
-	change limitChange
+	window    bounds // of a calendar limit
+	change    limitChange
+	contested bool // see Store.isContested
 
 	retry retryState // what earlier attempts have found
 }
 
 // needsAside reports whether the call must declare the key's "aside" hash; see lua/aside.lua.
 func (req *request) needsAside() bool {
-	return req.retry.declareAside || req.pending != nil || req.verb == verbHold || req.verb == verbSettle
+	return req.retry.declareAside || req.contested || req.pending != nil || req.verb == verbHold || req.verb == verbSettle
 }
 
 // bounds are those of a window, in µs.
