@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/client"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
@@ -20,7 +21,7 @@ type replica struct {
 
 // twoReplicas starts daemons with the strict limit paid and the shared limit free.
 func twoReplicas(t *testing.T, redis *redistest.Server, gossip bool) (a, b replica) {
-	flags := []string{"--redis", redis.URL(), "--limit", "paid=2/day mode=strict", "--limit", "free=2/day"}
+	flags := []string{"--redis", redis.URL(), "--limit", "paid=2/day mode=strict", "--limit", "free=2/day", "--limit", "own=2/day mode=local"}
 	if gossip {
 		all := startCluster(t, flags...)
 		a.process, b.process = all[0], all[1]
@@ -132,7 +133,12 @@ func TestLiftedBanStaysLiftedWithoutGossip(t *testing.T) {
 	redis := redistest.Start(t)
 	a, b := twoReplicas(t, redis, false)
 	a.run(true, "ban --limit paid --key ann --for 24h")
-	b.run(true, "unban --limit paid --key ann", "unbanned")
+	redis.Do("CONFIG", "SET", "maxmemory", "1")
+	b.run(false, "unban --limit paid --key ann", "Redis is out of memory", "the ban was not lifted")
+	b.run(true, "ban --limit paid --key ann --for 5s", "Redis has not stored the ban")
+	redis.Do("CONFIG", "SET", "maxmemory", "0")
+	b.awaitRedis(true)
+	b.run(true, "unban --limit paid --key ann", "unbanned", "another replica can keep its own copy")
 	testkit.Eventually(t, 15*time.Second, "the ban to leave the list without a request of its key", func() bool {
 		return !strings.Contains(a.run(true, "bans"), "paid ann")
 	})
@@ -144,6 +150,9 @@ func TestChangeNamesAnUnreachableReplica(t *testing.T) {
 	a, b := twoReplicas(t, redistest.Start(t), true)
 	a.take("free", "ann", 1)
 	a.expectQuiet(a.run(true, "ban --limit free --key ann --for 1h"))
+	a.take("own", "ann", 1)
+	a.expectQuiet(a.run(true, "override --limit own --key ann --rate 9/day"))
+	a.run(true, "reset --limit own --key ann", "mode=local")
 	b.kill()
 	testkit.Eventually(t, 30*time.Second, "a warning that names the replica", func() bool {
 		return strings.Contains(a.run(true, "ban --limit free --key ann --for 1h"), "the change has not reached two")
@@ -162,6 +171,15 @@ func TestNewestBansComeFirst(t *testing.T) {
 		var list api.BansResponse
 		if err := a.get("/v1/bans?n=2", &list); err != nil || len(list.Bans) != 2 || list.Bans[0].Key != "zed" || list.Bans[1].Key != "key29" {
 			t.Errorf("gossip: %t: got %+v, %v", gossip, list, err)
+		}
+
+		c, err := client.New(client.Config{URL: "http://" + a.http})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if bans, err := c.Bans(t.Context()); err != nil || len(bans) != 31 || bans[0].Key != "key0" {
+			t.Errorf("got %v, %v from package client, want the order of Node.Bans", bans, err)
 		}
 	}
 }

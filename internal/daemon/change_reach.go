@@ -15,32 +15,31 @@ import (
 // This file tells an operator how far a change has got. A response without such a warning means that the node knows
 // of no replica that lacks the change.
 
-// A place says where a kind of change is kept under a strict limit. Under any other limit, only the nodes keep it.
-type place int
+// A changeKind says what a change has changed. The kinds travel differently.
+type changeKind int
 
 const (
-	onNodes         place = iota // an override, or slots
-	inStore                      // usage
-	inStoreAndNodes              // a ban
+	overrideChange changeKind = iota // gossip carries it in every mode, and Redis never does
+	slotsChange                      // a node frees only the slots that gossip has shown it
+	usageChange                      // Redis has it under a strict limit
+	banChange                        // Redis has it under a strict limit, and so do the nodes
 )
 
 // warnOfReach warns if other replicas have missed c.
-func (d *Daemon) warnOfReach(c *change, kept place) {
+func (d *Daemon) warnOfReach(c *change, kind changeKind) {
 	limit, reach := c.target.Counting(d.node), d.forms.Reach()
-	if limit.Mode != stint.Strict && c.target.Base.Mode != stint.Strict {
-		kept = onNodes
-	}
+	inStore := kind >= usageChange && d.forms.InStore(limitname.Of(limit))
 	onlyHere := "only this node has changed"
 	if c.Unchanged {
 		onlyHere = "only this node was checked"
 	}
 
 	switch {
-	case kept == inStore:
-	case limit.Mode == stint.Local && (reach.OnlyStore || d.node.Addr() != ""):
+	case inStore && kind == usageChange:
+	case reach.OnlyStore && !inStore:
+		c.Warn(onlyHere + ", because it does not gossip and Redis does not store this change: repeat it on any other replica")
+	case limit.Mode == stint.Local && kind != overrideChange && d.node.Addr() != "":
 		c.Warn("the limit has mode=local, so " + onlyHere)
-	case reach.OnlyStore && kept == onNodes:
-		c.Warn(onlyHere + ", because it does not gossip and Redis does not store this change: repeat it on each replica")
 	case len(reach.Missed) > 0:
 		c.Warn("the change has not reached " + strings.Join(reach.Missed, " or ") + ": a running replica gets it when it reconnects")
 	case reach.Isolated:
@@ -48,15 +47,20 @@ func (d *Daemon) warnOfReach(c *change, kept place) {
 	}
 }
 
-// warnIfBanNotStored warns if Redis lacks a strict ban of the given length, and no gossip can make up for that.
-func (d *Daemon) warnIfBanNotStored(c *change, since time.Time, length time.Duration) {
-	limit := c.target.Counting(d.node)
-	if limit.Mode != stint.Strict || !d.forms.Reach().OnlyStore {
+// sharesBansByStore reports whether only Redis takes a ban of c to other replicas.
+func (d *Daemon) sharesBansByStore(c *change) bool {
+	return d.forms.InStore(limitname.Of(c.target.Counting(d.node))) && d.forms.Reach().OnlyStore
+}
+
+// warnIfBanNotStored warns if Redis does not have the ban that was to last until end, and other replicas go by Redis.
+func (d *Daemon) warnIfBanNotStored(c *change, end time.Time) {
+	if !d.sharesBansByStore(c) {
 		return
 	}
 	const tolerance = time.Second
-	if left := d.forms.BanInStore(c.ctx, limitname.Of(limit), c.target.Key); left < length-time.Since(since)-tolerance {
-		c.Warn("only this node has changed, because it does not gossip and Redis has not stored the ban: if Redis is down, ban the key again when it is back")
+	stored := d.forms.BanInStore(c.ctx, limitname.Of(c.target.Counting(d.node)), c.target.Key)
+	if (stored - time.Until(end)).Abs() > tolerance {
+		c.Warn("only this node has changed, because it does not gossip and Redis has not stored the ban: ban the key again once stint doctor lists no problem")
 	}
 }
 
@@ -71,7 +75,14 @@ func explainStoreFailure(err error, subject, done string) error {
 	if failure.Unknown {
 		outcome = "may not have been"
 	}
+	cause, remedy := "Redis is unavailable", "try again when it is back"
+	switch failure.Cause {
+	case stint.CauseMemory:
+		cause, remedy = "Redis is out of memory", "free some, and try again"
+	case stint.CauseForbidden, stint.CauseScript, stint.CauseKey:
+		cause, remedy = "Redis has refused the change", failure.Err.Error()
+	}
 	plain := api.NewError(err, http.StatusServiceUnavailable)
-	plain.Message = fmt.Sprintf("Redis is unavailable, so %s %s %s: look the key up again when Redis is back; stint doctor shows the cause", subject, outcome, done)
+	plain.Message = fmt.Sprintf("%s, so %s %s %s: %s", cause, subject, outcome, done, remedy)
 	return plain
 }
