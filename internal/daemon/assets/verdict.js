@@ -50,7 +50,7 @@ function isUnused(row) {
 function explainDenial(row) {
   const limit = theLimits([row.limit]);
   if (row.retry_after < 0) return `Denied: ${limit} allows this caller no requests`;
-  if (row.banned) return `Banned: ${limit} denies ${row.common ? 'all callers' : 'this caller'} for another ${formatDuration(row.retry_after)}`;
+  if (row.banned) return `Banned: ${limit} denies ${row.common ? 'all callers' : 'this caller'} for another ${formatDuration(row.ban_left ?? row.retry_after)}`;
   if (row.waits_for === 'store') return `Denied: Redis is unavailable, so ${limit} denies every caller`;
   if (row.waits_for === 'owner') return `Denied: the node that counts this caller under ${limit} is unavailable`;
   const who = row.common ? 'all callers together have' : 'this caller has';
@@ -80,7 +80,7 @@ function verdictWithoutDenial(rows, exempt, unused, typed) {
     const advice = typed === typed.trim() ? 'Check the spelling.' : 'What you typed has a space at its start or end.';
     return {
       headline: ['No usage found for this key', 'warn'],
-      details: [`${advice} If it is right, the caller has sent nothing lately, and has its full budget.`],
+      details: [`${advice} If it is right, the caller has its full budget.`],
     };
   }
   if (rows.length === 0) return { headline: ['No limit counts this kind of key', 'warn'], details: [] };
