@@ -95,7 +95,11 @@ func TestWatchingCopiesNoRecords(t *testing.T) {
 			}
 		}
 
-		all := node.Bans()
+		var listed api.BansResponse
+		if err := json.Unmarshal(get(page, "/v1/bans"), &listed); err != nil || len(listed.Bans) != len(node.Bans()) {
+			r.Fatalf("got %d of %d bans: %v", len(listed.Bans), len(node.Bans()), err)
+		}
+		all := listed.Bans
 		for _, n := range []int{1, 20, many/2 + 1, many + 1} {
 			var first api.BansResponse
 			if err := json.Unmarshal(get(page, fmt.Sprint("/v1/bans?n=", n)), &first); err != nil || len(first.Bans) != min(n, many) {

@@ -71,36 +71,42 @@ func outage(redis *redistest.Server, during func(), all ...replica) {
 	}
 }
 
-func TestBanStaysListedThroughAnOutage(t *testing.T) {
+func TestLiftedBanStaysLiftedThroughAnOutage(t *testing.T) {
 	t.Parallel()
 	redis := redistest.Start(t)
 	a, b := twoReplicas(t, redis, true)
 	a.take("paid", "ann", 1)
-	a.run(true, "ban --limit paid --key ann --for 24h")
 	b.take("paid", "bob", 2)
-	b.shows("paid", true, true)
-
-	outage(redis, func() {
-		a.run(false, "unban --limit paid --key ann", "Redis is unavailable", "the ban was not lifted")
-		a.run(false, "ban --limit paid --key ann --for 1ms", "Redis is unavailable", "the ban was not shortened")
-		a.run(false, "reset --limit paid --key bob", "Redis is unavailable", "the usage in Redis was not reset")
-		a.shows("paid", true, true)
+	for _, end := range []func(){
+		func() {
+			a.run(false, "unban --limit paid --key ann", "Redis is unavailable", "the ban is lifted only on")
+		},
+		func() { a.run(true, "ban --limit paid --key ann --for 1ms") },
+	} {
+		a.run(true, "ban --limit paid --key ann --for 24h")
 		b.shows("paid", true, true)
-	}, a, b)
-	a.shows("paid", true, true)
-	b.shows("paid", true, true)
+		outage(redis, func() {
+			b.shows("paid", true, true)
+			end()
+			a.run(false, "reset --limit paid --key bob", "Redis is unavailable", "the usage in Redis has not changed")
+			b.shows("paid", false, false)
+		}, a, b)
+		a.shows("paid", false, false)
+		b.shows("paid", false, false)
+	}
 	if status := b.take("paid", "bob", 1); status != 429 {
 		t.Errorf("got %d after a reset that failed", status)
 	}
 
-	a.expectQuiet(a.run(true, "unban --limit paid --key ann", "unbanned"))
-	b.shows("paid", false, false)
+	// The last change counts, whichever replica has made it.
 	outage(redis, func() {
-		b.shows("paid", false, false)
-		a.expectQuiet(a.run(true, "ban --limit paid --key ann --for 1h"))
-		b.shows("paid", true, true)
+		a.run(false, "unban --limit paid --key ann")
+		b.expectQuiet(b.run(true, "ban --limit paid --key ann --for 1h"))
+		a.shows("paid", true, true)
 	}, a, b)
-	b.shows("paid", true, true)
+	a.shows("paid", true, true)
+	alone, _ := twoReplicas(t, redis, false)
+	alone.shows("paid", true, false)
 }
 
 func TestChangeSaysThatItReachedOneReplica(t *testing.T) {
@@ -121,9 +127,10 @@ func TestChangeSaysThatItReachedOneReplica(t *testing.T) {
 	}
 
 	a.take("paid", "ann", 1)
-	outage(redis, func() { a.run(true, "ban --limit paid --key ann --for 1h", onlyHere, "Redis") }, a)
-	b.shows("paid", false, false)
-	a.expectQuiet(a.run(true, "ban --limit paid --key ann --for 1h"))
+	outage(redis, func() {
+		a.run(true, "ban --limit paid --key ann --for 1h", onlyHere, "the node stores it when Redis is back")
+		b.shows("paid", false, false)
+	}, a, b)
 	b.shows("paid", true, false)
 	b.run(true, "bans", "only the bans that were made on this node")
 }
@@ -134,11 +141,12 @@ func TestLiftedBanStaysLiftedWithoutGossip(t *testing.T) {
 	a, b := twoReplicas(t, redis, false)
 	a.run(true, "ban --limit paid --key ann --for 24h")
 	redis.Do("CONFIG", "SET", "maxmemory", "1")
-	b.run(false, "unban --limit paid --key ann", "Redis is out of memory", "the ban was not lifted")
-	b.run(true, "ban --limit paid --key ann --for 5s", "Redis has not stored the ban")
+	b.run(true, "ban --limit paid --key ann --for 1h", "Redis has not stored the ban")
+	b.run(false, "unban --limit paid --key ann", "Redis is out of memory")
 	redis.Do("CONFIG", "SET", "maxmemory", "0")
 	b.awaitRedis(true)
-	b.run(true, "unban --limit paid --key ann", "unbanned", "another replica can keep its own copy")
+	b.shows("paid", false, false)
+	b.run(true, "unban --limit paid --key ann", "another replica can keep its own copy")
 	testkit.Eventually(t, 15*time.Second, "the ban to leave the list without a request of its key", func() bool {
 		return !strings.Contains(a.run(true, "bans"), "paid ann")
 	})

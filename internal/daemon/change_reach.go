@@ -60,29 +60,46 @@ func (d *Daemon) warnIfBanNotStored(c *change, end time.Time) {
 	const tolerance = time.Second
 	stored := d.forms.BanInStore(c.ctx, limitname.Of(c.target.Counting(d.node)), c.target.Key)
 	if (stored - time.Until(end)).Abs() > tolerance {
-		c.Warn("only this node has changed, because it does not gossip and Redis has not stored the ban: ban the key again once stint doctor lists no problem")
+		c.Warn("only this node has changed, because it does not gossip and Redis has not stored the ban: the node stores it when Redis is back, unless the node stops first")
 	}
 }
 
-// explainStoreFailure replaces a failure of Redis with an error that says what became of subject, such as "the ban",
-// which was to be done, such as "lifted". It returns any other error as it is.
-func explainStoreFailure(err error, subject, done string) error {
+// explainStoreFailure replaces a failure of Redis with an error that names its cause in plain words, followed by what
+// outcome says has changed. It returns any other error as it is.
+func explainStoreFailure(err error, outcome func(*stint.StoreError) string) error {
 	failure, ok := errors.AsType[*stint.StoreError](err)
 	if !ok {
 		return err
 	}
-	outcome := "was not"
-	if failure.Unknown {
-		outcome = "may not have been"
-	}
-	cause, remedy := "Redis is unavailable", "try again when it is back"
-	switch failure.Cause {
-	case stint.CauseMemory:
-		cause, remedy = "Redis is out of memory", "free some, and try again"
-	case stint.CauseForbidden, stint.CauseScript, stint.CauseKey:
-		cause, remedy = "Redis has refused the change", failure.Err.Error()
+	cause := "Redis is unavailable"
+	switch {
+	case failure.Cause == stint.CauseMemory:
+		cause = "Redis is out of memory"
+	case isRefusal(failure):
+		cause = fmt.Sprintf("Redis has refused the change (%v)", failure.Err)
 	}
 	plain := api.NewError(err, http.StatusServiceUnavailable)
-	plain.Message = fmt.Sprintf("%s, so %s %s %s: %s", cause, subject, outcome, done, remedy)
+	plain.Message = cause + ", so " + outcome(failure)
 	return plain
+}
+
+func isRefusal(e *stint.StoreError) bool {
+	return e.Cause == stint.CauseForbidden || e.Cause == stint.CauseScript || e.Cause == stint.CauseKey
+}
+
+// refundOutcome describes a reset or refund that Redis has failed.
+func refundOutcome(e *stint.StoreError) string {
+	if e.Unknown {
+		return "the usage in Redis may not have changed: look the key up again once Redis works"
+	}
+	return "the usage in Redis has not changed: try again once Redis works"
+}
+
+// unbanOutcome describes an unban that Redis has failed.
+func unbanOutcome(e *stint.StoreError) string {
+	const lifted = "the ban is lifted only on this node and those that gossip with it: "
+	if e.Cause == stint.CauseOther || isRefusal(e) {
+		return lifted + "Redis may still have it, so unban again once Redis works"
+	}
+	return lifted + "this node lifts it in Redis once Redis works, but if the node stops before that, unban again"
 }
