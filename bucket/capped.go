@@ -2,7 +2,7 @@ package bucket
 
 import "github.com/stint-go/stint/internal/saturate"
 
-// ConvertCapped is convertTo with bounded debt: usage that l permitted leaves the bucket at
+// ConvertCapped converts s to the limit to, with bounded debt: usage that l permitted leaves the bucket at
 // most allowance events below empty. Larger existing debt grows neither in events nor in the time
 // to repay it, apart from rounding up to a whole event.
 func (l *Limit) ConvertCapped(s State, now int64, to *Limit, allowance int64) State {
