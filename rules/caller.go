@@ -19,6 +19,9 @@ type Caller struct {
 }
 
 // Identify returns the caller of a request. The result is trusted without further checks.
+//
+// A rules file counts by the first line of a repeated header. If your authentication can accept a later line, as
+// Echo 4's KeyAuth and Fiber's Get can, return the authenticated ID from an Identify instead.
 type Identify func(r *http.Request) Caller
 
 // query holds the identity extracted from a request.
