@@ -13,6 +13,9 @@ import (
 // time, because it may have become right, and a right code clears nothing. Whoever can submit codes for an
 // account can lock it.
 //
+// Call [Guard.Unlock] only after the user has proved who they are in another way, and never because they asked
+// for a new code.
+//
 // It returns an error that lists every invalid option.
 func NewCodes(node *stint.Node, o Options) (*Guard, error) {
 	s := newSetup(node, o, stint.PerHour(5).WithName("code").WithMode(stint.Owner))

@@ -52,6 +52,10 @@ func likelyTokens(r *http.Request) int64 {
 // highestPrice is a high estimate, so that parallel calls cannot exceed a budget. These can cost more: an image or file
 // that the prompt only links to, an image with more tokens than bytes, text that the provider reads despite the label
 // of a photo, and xAI's reasoning, which outputField does not limit.
+//
+// An inline photo, whose URL starts like "data:image/png;base64,", is estimated at highImageTokens or fewer, so
+// the free plan allows two in a prompt for the model large. Set highImageTokens to your provider's maximum for a
+// photo, and check that your provider rejects such a URL if its data is not an image.
 func highestPrice(r *http.Request) int64 {
 	c := callOf(r)
 	highest := price{input: max(c.price.input, c.price.cacheWrite), output: c.price.output}

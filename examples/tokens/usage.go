@@ -18,6 +18,9 @@ type cacheCount struct {
 
 // UnmarshalJSON counts every token beyond the prompt as output. Gemini and xAI bill reasoning as output,
 // but add it only to total_tokens. OpenAI has it in completion_tokens already.
+//
+// If your provider leaves cached input out of prompt_tokens, as some proxies for Bedrock do, add the cached
+// tokens to the input first. Otherwise they get the wrong price.
 func (t *tokenCount) UnmarshalJSON(data []byte) error {
 	type plain tokenCount // without this method
 	if err := json.Unmarshal(data, (*plain)(t)); err != nil {
