@@ -9,16 +9,6 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// LimitNetworks adds a limit that a crawler cannot escape by changing its address within a network.
-func LimitNetworks(options *httplimit.Options, proxies httplimit.AddressOptions) error {
-	network, err := httplimit.Network(proxies)
-	if err != nil {
-		return err
-	}
-	options.Rules = append(options.Rules, httplimit.Rule{Limit: stint.PerMinute(900).WithName("network"), Key: network})
-	return nil
-}
-
 // SpareNeighbours keeps a rule per address from counting the requests that an inner middleware denies.
 func SpareNeighbours(client *httplimit.Rule) {
 	client.Outcome = httplimit.CountIf(func(status int) bool { return status != http.StatusTooManyRequests }).WithoutHold()

@@ -1,10 +1,8 @@
 package recipes
 
 import (
-	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"testing"
 	"time"
 
@@ -21,25 +19,6 @@ func getWith(h http.Handler, path, header, value string) *httptest.ResponseRecor
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	return w
-}
-
-func TestLimitNetworks(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		var options httplimit.Options
-		proxies := httplimit.AddressOptions{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
-		if err := LimitNetworks(&options, proxies); err != nil {
-			t.Fatal(err)
-		}
-		h := httplimit.Must(open(t), options)(http.NotFoundHandler())
-		for _, addresses := range []string{"203.0.113.%d", "2001:db8:1:%x::1"} {
-			sent := 0
-			expect(t, 900, 910, func() *httptest.ResponseRecorder {
-				sent++
-				return getWith(h, "/", "X-Forwarded-For", fmt.Sprintf(addresses, sent%256))
-			})
-		}
-		expect(t, 1, 1, func() *httptest.ResponseRecorder { return getWith(h, "/", "X-Forwarded-For", "198.51.100.1") })
-	})
 }
 
 func TestRetryLoopSparesNeighbours(t *testing.T) {
