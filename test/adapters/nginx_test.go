@@ -232,10 +232,10 @@ func serverFor(h http.Handler) func() server {
 	return func() server { return &http.Server{Handler: h} }
 }
 
-// manualNginx returns the two configurations in docs/proxies.md.
+// manualNginx returns the two configurations in docs/reference/platforms.md.
 func manualNginx(t *testing.T) (site, upgradeMap string) {
 	proxytest.Have(t, "nginx")
-	page, err := os.ReadFile("../../docs/proxies.md")
+	page, err := os.ReadFile("../../docs/reference/platforms.md")
 	must(err)
 	blocks := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	if len(blocks) != 2 {

@@ -105,7 +105,7 @@ func TestPlansWithDifferentPeriods(t *testing.T) {
 	}
 }
 
-// "Scaling to zero" in docs/deploying.md.
+// "Stopping and pausing all replicas" in docs/reference/platforms.md.
 func TestScalingToZero(t *testing.T) {
 	for name, tt := range map[string]struct {
 		order        []int

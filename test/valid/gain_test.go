@@ -93,7 +93,7 @@ func (r run) mayLose(earlier, g request) bool {
 		return earlier.end.Sub(r.began).Abs() < gossipTime && g.end.After(r.began)
 	}
 	if r.fault.name == "restart" && r.mode.Mode != stint.Strict {
-		// The replica with the oldest state file starts first; see "Scaling to zero" in docs/deploying.md.
+		// The replica with the oldest state file starts first; see "Stopping and pausing all replicas" in docs/reference/platforms.md.
 		return r.during(earlier, 0) && earlier.replica != g.replica
 	}
 	return r.fault.losesData && r.reliesOnRedis(g) && earlier.Source != stint.SourceFallback && earlier.start.Before(r.ended)

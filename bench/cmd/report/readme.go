@@ -52,10 +52,7 @@ func withCommas(x float64) string {
 func takeHeadline(rows result.Rows) string {
 	s := summary{rows: rows}
 	take := func(scenario string) string { return rounded(s.value("inprocess", scenario, "stint-gossip", "time")) }
-	return s.ifComplete(fmt.Sprintf("By default, **a small limit usually makes one network call** for each request that it allows. "+
-		"A limit is small if it allows at most 100 at once and 100 a second.\n"+
-		"The call goes to the replica that owns the key, which keeps the limit exact (owner mode).\n\n"+
-		"**A larger limit makes no network call** (shared mode). Its decision takes **about %s ns** [in process](bench/README.md#in-process) for a hot key, and %s ns among a million keys.\n",
+	return s.ifComplete(fmt.Sprintf("A large limit's decision (shared mode) takes **about %s ns** [in process](bench/README.md#in-process) for a hot key, and %s ns among a million keys.\n",
 		take("hot/one"), take("uniform/one")))
 }
 
@@ -80,18 +77,14 @@ func timesAsMuch(ratio float64) string {
 func lossesHeadline(rows result.Rows) string {
 	s := summary{rows: rows}
 	allowed := func(mode, metric string) string { return withCommas(s.value("service", "modes", mode, metric)) }
-	bursts := fmt.Sprintf("- **[Parallel bursts](docs/modes.md#why-did-more-requests-pass-than-my-limit-allows) exceed a large limit**, because it makes no network call. "+
-		"Under a limit of 1,000 on three replicas, 50 connections typically got %s requests, and %s at worst. Under a limit of 100, which has an owner, they got at most %s.\n"+
-		"  The chart's simultaneous burst on five nodes got %.0f times a small limit that was set to shared mode.\n",
-		allowed("shared", "1000-allowed"), allowed("shared", "1000-most"), allowed("owner", "100-most"),
-		s.value("accuracy", "burst/n=5", "stint", "admitted")/100)
+	bursts := fmt.Sprintf("- **[Parallel bursts](docs/modes.md#why-did-more-requests-pass-than-my-limit-allows) exceed a large limit.** "+
+		"Under a limit of 1,000 on three replicas, 50 connections typically got %s requests, and %s at worst.\n",
+		allowed("shared", "1000-allowed"), allowed("shared", "1000-most"))
 	three, ten := socketSizes[0].scenario, socketSizes[1].scenario
 	lowRatio := func(size, mode string) string { return timesAsMuch(s.value("socket", size, mode, "ratio-100-cpu")) }
 	cpu := fmt.Sprintf("- **At [low traffic](docs/reference/sizing.md#how-much-cpu-does-stint-need), Stint saves little CPU, or needs more.** "+
 		"At 100 requests a second, a large limit adds %s as redis_rate, a small limit %s, and strict mode %s.\n"+
 		"  Gossip costs more with each replica: on ten, a large limit adds %s.\n",
 		lowRatio(three, "shared"), lowRatio(three, "owner"), lowRatio(three, "strict"), lowRatio(ten, "shared"))
-	strict := fmt.Sprintf("- **Strict mode is slower.** It calls Redis, whatever the size of the limit. At 2,000 requests a second, it adds %s µs to the median latency, where redis_rate adds %s. It also adds %s times as much CPU.\n",
-		s.socket("strict", "added-2000-p50"), s.socket("redis_rate", "added-2000-p50"), s.socket("strict", "ratio-2000-cpu"))
-	return s.ifComplete(bursts + cpu + strict)
+	return s.ifComplete(bursts + cpu)
 }
