@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/keyform"
@@ -18,36 +19,80 @@ import (
 //
 // A key has been seen if it has usage or a recent denial. An ID has also been seen if it has a ban or an override,
 // so that a key from the list of bans always finds itself. A digest has not, because its ban may be a wrong guess.
+//
+// An ID that has been seen only elsewhere is weak evidence: a client may have sent its API key in the wrong header
+// once. So the name's digests are kept. A ban covers them too, and their bans and overrides are shown and removed.
 
-// markSeen sets seen on the candidates that read name as a secret or as an ID, if there are both.
+// A nameSearch asks all limits about one name, at most once for each reading. It lasts for one request.
+type nameSearch struct {
+	name string
+
+	// onlyStoreOf, if set, is the one strict limit for which Redis is asked. A program can peek
+	// before each take, so a peek must not cost a round trip for every limit.
+	onlyStoreOf string
+
+	mu         sync.Mutex
+	everywhere []candidate // of all limits; nil until a reading needs them
+	seen       map[reading]func() bool
+}
+
+// A reading is the caller that a candidate stands for, whatever its limit is.
+type reading struct {
+	value   string
+	secret  bool
+	source  string // of an ID, because the usage of a team named bob is no sign of such a user
+	mayBeID bool
+}
+
+func (c *candidate) reading() reading {
+	value, _ := redact.CutAlternative(c.Key)
+	if c.Secret {
+		return reading{value: value, secret: true}
+	}
+	return reading{value: value, source: c.source, mayBeID: c.mayBeID}
+}
+
+// seenAnywhere reports whether any limit has seen the name as r. Concurrent calls wait for the first one's answer.
+func (d *Daemon) seenAnywhere(ctx context.Context, s *nameSearch, r reading) bool {
+	s.mu.Lock()
+	if s.seen == nil {
+		s.seen = map[reading]func() bool{}
+		for _, limit := range d.forms.Limits() {
+			s.everywhere = append(s.everywhere, d.candidates(limit, s.name, d.forms.Uses(limit))...)
+		}
+	}
+	seen := s.seen[r]
+	if seen == nil {
+		seen = sync.OnceValue(func() bool {
+			return d.anySeen(ctx, filter(s.everywhere, func(c candidate) bool { return c.reading() == r }), s.onlyStoreOf)
+		})
+		s.seen[r] = seen
+	}
+	s.mu.Unlock()
+	return seen()
+}
+
+// markSeen sets seen on the candidates that read a name as a secret or as an ID, if there are both.
 // It reports whether there are.
-func (d *Daemon) markSeen(ctx context.Context, limit, name string, all []candidate) bool {
+func (d *Daemon) markSeen(ctx context.Context, s *nameSearch, all []candidate) bool {
 	var secrets, ids []*candidate
-	applies := false
 	for i := range all {
 		c := &all[i]
 		switch {
 		case !c.competes(all):
-			continue
 		case c.Secret:
 			secrets = append(secrets, c)
 		default:
 			ids = append(ids, c)
 		}
-		// A lookup also visits every other caller's override in a rules file, of which there can be thousands.
-		applies = applies || limitname.Of(c.Base) == limit || limitname.Of(c.Limit) == limit
 	}
-	if len(secrets) == 0 || len(ids) == 0 || !applies {
+	if len(secrets) == 0 || len(ids) == 0 {
 		return false
 	}
 
-	var everywhere []candidate
-	for _, other := range d.forms.Limits() {
-		everywhere = append(everywhere, d.candidates(other, name, d.forms.Uses(other))...)
-	}
 	isSecret := false
 	for _, c := range secrets {
-		c.seen = d.anySeen(ctx, filter(everywhere, c.readsAlike))
+		c.seen = d.seenAnywhere(ctx, s, c.reading())
 		isSecret = isSecret || c.seen
 	}
 
@@ -55,7 +100,7 @@ func (d *Daemon) markSeen(ctx context.Context, limit, name string, all []candida
 	// so only the limit that was named is asked, and not about a known secret if gossip supplies the usage.
 	mayAskStore := !isSecret || d.node.Addr() == ""
 	for _, c := range ids {
-		c.seen = d.anySeen(ctx, filter(everywhere, c.readsAlike))
+		c.seen = d.seenAnywhere(ctx, s, c.reading())
 		if !c.seen && mayAskStore && c.fit >= 0 && c.Limit.Mode == stint.Strict {
 			c.seen = anyState(d.stateOf(ctx, &c.Target))
 		}
@@ -68,47 +113,45 @@ func (c *candidate) competes(all []candidate) bool {
 	return c.mayBeID || c.fit >= 0 && c.fit == all[0].fit
 }
 
-// readsAlike reports whether a candidate of another limit is the same caller as c. An ID must have the same
-// source, because the usage of a team named bob is no sign of such a user.
-func (c *candidate) readsAlike(other candidate) bool {
-	own, _ := redact.CutAlternative(c.Key)
-	value, _ := redact.CutAlternative(other.Key)
-	if own != value || c.Secret != other.Secret {
-		return false
-	}
-	return c.Secret || c.source == other.source && c.mayBeID == other.mayBeID
-}
-
 // anySeen reports whether any of the candidates has been seen under its limit. It sends a store only digests.
-func (d *Daemon) anySeen(ctx context.Context, all []candidate) bool {
+func (d *Daemon) anySeen(ctx context.Context, all []candidate, onlyStoreOf string) bool {
 	seen := make([]bool, len(all))
 	search, cancel := context.WithCancel(ctx)
 	defer cancel()
 	inParallel(search, len(all), func(i int) {
-		if seen[i] = d.isSeen(ctx, &all[i]); seen[i] {
+		if seen[i] = d.isSeen(ctx, &all[i], onlyStoreOf); seen[i] {
 			cancel()
 		}
 	})
 	return slices.Contains(seen, true)
 }
 
-func (d *Daemon) isSeen(ctx context.Context, c *candidate) bool {
+func (d *Daemon) isSeen(ctx context.Context, c *candidate, onlyStoreOf string) bool {
 	counting := c.Counting(d.node)
-	if d.recentlyDenied(&c.Target) {
+	_, overridden := d.node.Override(c.Key, counting)
+	changed := overridden || d.node.Banned(c.Key, c.Base) || d.node.Banned(c.Key, c.Limit)
+	if d.recentlyDenied(&c.Target) || changed && !c.Secret {
 		return true
-	}
-	if c.Secret {
-		return d.stateOf(ctx, &c.Target).used
 	}
 
-	_, overridden := d.node.Override(c.Key, counting)
-	switch {
-	case overridden, d.node.Banned(c.Key, c.Base), d.node.Banned(c.Key, c.Limit):
-		return true
-	case c.Limit.Mode == stint.Strict, c.Base.Mode == stint.Strict:
+	inStore := c.Limit.Mode == stint.Strict || c.Base.Mode == stint.Strict
+	mayAskStore := c.Secret && slices.Contains([]string{"", limitname.Of(c.Base), limitname.Of(c.Limit)}, onlyStoreOf)
+	if inStore && !mayAskStore {
 		return d.forms.HasUsage(limitname.Of(counting), c.Key)
 	}
 	return d.stateOf(ctx, &c.Target).used
+}
+
+// unseenDigests returns, with their state, the secrets among all if the name has been seen only as an ID.
+func (d *Daemon) unseenDigests(ctx context.Context, all, seen []candidate) []candidate {
+	if slices.ContainsFunc(seen, func(c candidate) bool { return c.Secret }) {
+		return nil
+	}
+	digests := filter(all, func(c candidate) bool { return c.Secret && c.competes(all) })
+	for i := range digests {
+		digests[i].state = d.stateOf(ctx, &digests[i].Target)
+	}
+	return digests
 }
 
 // seenCandidates returns the candidates that have been seen, and those that go together with one of them.

@@ -15,11 +15,51 @@ import { formatDuration, formatNumber, printable } from './dom.js';
  * @param {string} typed
  * @returns {Verdict}
  */
-export function verdictOf(rows, { listed, unused, unchecked = [] }, typed) {
+export function verdictOf(rows, lookup, typed) {
+  if (lookup.listed || !isTwoCallers(rows)) return verdictOfOne(rows, lookup, typed);
+
+  const asSecret = verdictOfOne(rows.filter((r) => r.secret || r.common), lookup, typed);
+  const asID = verdictOfOne(rows.filter((r) => !r.secret), lookup, typed);
+  const bothBanned = rows.every((r) => r.ok || r.banned) && asID.headline[1] === 'bad' && asID.headline[0] === asSecret.headline[0];
+  if (bothBanned) return verdictOfOne(rows, lookup, typed);
+  return {
+    headline: ['This name is two callers: an API key and an ID', 'warn'],
+    details: [`As an API key: ${asSecret.headline[0]}.`, `As an ID: ${asID.headline[0]}.`, 'The rows of the API key show its digest, which has "sha256:" in it.'],
+  };
+}
+
+/**
+ * Reports whether a limit has a row for the name as a secret, and one for it as an ID.
+ * @param {Row[]} rows
+ */
+export function isTwoCallers(rows) {
+  return rows.some((a) => a.secret && rows.some((b) => b.limit === a.limit && !b.secret && !b.common));
+}
+
+/**
+ * Reports whether a verdict names the limit of a row.
+ * @param {Verdict} verdict
+ * @param {Row} row
+ */
+export function mentions({ headline, details }, row) {
+  return [headline[0], ...details].some((text) => text.includes(quote(row.limit)));
+}
+
+/**
+ * @param {Row[]} rows
+ * @param {Lookup} lookup
+ * @param {string} typed
+ * @returns {Verdict}
+ */
+function verdictOfOne(rows, { listed, unused, unchecked = [] }, typed) {
   if (listed === 'block') {
+    const others = rows.filter((r) => !r.listed && !isUnused(r)).map((r) => r.limit);
+    const headline = others.length > 0
+      ? `Blocked as a caller, but the block list does not cover this name under ${theLimits(others)}`
+      : 'Blocked: this caller is on the block list';
     return {
-      headline: ['Blocked: this caller is on the block list', 'bad'],
-      details: ['Its requests get status 403. To let it in, remove it from "block" in the rules file. No button on this page does that.'],
+      headline: [headline, 'bad'],
+      details: ['The caller\'s requests get status 403. To let it in, remove it from "block" in the rules file. No button on this page does that.'],
     };
   }
   const applying = rows.filter((r) => r.listed !== 'allow' && !r.unlikely);
@@ -29,7 +69,8 @@ export function verdictOf(rows, { listed, unused, unchecked = [] }, typed) {
   const verdict = verdictWithoutDenial(applying, listed === 'allow', Boolean(unused) && rows.every(isUnused), typed);
   // Every tier's limits have a highest cost, but only those that the caller has used are known to be its own.
   for (const { limit, max_cost: cost, used, recently_denied: recent } of applying) {
-    if (cost && (used || recent)) verdict.details.push(`${sentence(theLimits([limit]))} denies a request that costs more than ${formatNumber(cost)}.`);
+    const inHeadline = verdict.headline[0].includes(`${quote(limit)} denies one`);
+    if (cost && (used || recent) && !inHeadline) verdict.details.push(`${sentence(theLimits([limit]))} denies a request that costs more than ${formatNumber(cost)}.`);
   }
   const bypassed = rows.filter((r) => r.listed === 'allow' && !r.ok).map((r) => r.limit);
   if (bypassed.length > 0) verdict.details.push(`Only a program that takes directly from ${theLimits(bypassed)} is denied, because it ignores the list.`);
@@ -71,10 +112,22 @@ function verdictWithoutDenial(rows, exempt, unused, typed) {
   if (conditional.length > 0) {
     return { headline: [`Some requests are denied by ${theLimits(conditional)}`, 'warn'], details: ['The warning below says which.'] };
   }
-  if (exempt) {
-    return { headline: ['Allowed: this caller is on the allow list', 'good'], details: ['It is under "allow" in the rules file, so no limit or ban of that file stops its requests.'] };
+  const unknown = rows.filter((r) => r.source === 'fallback' && r.used === undefined);
+  if (unknown.length > 0) {
+    const cause = unknown.some((r) => r.limit_rate?.includes('mode=strict')) ? 'Redis' : 'the node that counts this caller';
+    return { headline: [`Allowed for now, but ${cause} is unavailable, so the usage of ${theLimits(unknown.map((r) => r.limit))} is unknown`, 'warn'], details: [] };
   }
   if (recent.length > 0) return { headline: [`Allowed now, but denied by ${theLimits(recent)} in the last two minutes`, 'warn'], details: [] };
+  const [tightest] = rows.filter((r) => r.max_cost && r.used).sort((a, b) => Number(a.max_cost) - Number(b.max_cost));
+  if (tightest?.max_cost) {
+    return { headline: [`Some requests may be denied: ${theLimits([tightest.limit])} denies one that costs more than ${formatNumber(tightest.max_cost)}`, 'warn'], details: [] };
+  }
+  if (exempt) {
+    return {
+      headline: ['Allowed: this caller is on the allow list, unless it calls from a blocked address', 'good'],
+      details: ['It is under "allow" in the rules file, so no limit or ban of that file stops its requests. A request from an address or a caller under "block" still gets status 403.'],
+    };
+  }
   if (unused) {
     // A real key can have such a space, so it is never trimmed.
     const advice = typed === typed.trim() ? 'Check the spelling.' : 'What you typed has a space at its start or end.';
@@ -89,8 +142,13 @@ function verdictWithoutDenial(rows, exempt, unused, typed) {
 
 /** @param {string[]} names */
 function theLimits(names) {
-  const quoted = [...new Set(names)].map((name) => `"${printable(name)}"`);
+  const quoted = [...new Set(names)].map(quote);
   return `the ${quoted.length === 1 ? 'limit' : 'limits'} ${new Intl.ListFormat('en').format(quoted)}`;
+}
+
+/** @param {string} name */
+function quote(name) {
+  return `"${printable(name)}"`;
 }
 
 /** @param {string} text */
