@@ -37,12 +37,13 @@ export function isTwoCallers(rows) {
 }
 
 /**
- * Reports whether a verdict names the limit of a row.
+ * Reports whether a verdict names the limit of a row as a cause. It can also name an idle one, as not fully checked.
  * @param {Verdict} verdict
  * @param {Row} row
  */
 export function mentions({ headline, details }, row) {
-  return [headline[0], ...details].some((text) => text.includes(quote(row.limit)));
+  const idle = row.ok && !row.recently_denied && row.used === 0;
+  return !idle && [headline[0], ...details].some((text) => text.includes(quote(row.limit)));
 }
 
 /**
