@@ -105,8 +105,11 @@ func TestLiftedBanStaysLiftedThroughAnOutage(t *testing.T) {
 		a.shows("paid", true, true)
 	}, a, b)
 	a.shows("paid", true, true)
-	alone, _ := twoReplicas(t, redis, false)
-	alone.shows("paid", true, false)
+
+	redis.Kill()
+	a.run(false, "unban --limit paid --key ann")
+	b.run(false, "unban --limit paid --key cy")
+	b.terminate(t)
 }
 
 func TestChangeSaysThatItReachedOneReplica(t *testing.T) {
@@ -128,9 +131,10 @@ func TestChangeSaysThatItReachedOneReplica(t *testing.T) {
 
 	a.take("paid", "ann", 1)
 	outage(redis, func() {
-		a.run(true, "ban --limit paid --key ann --for 1h", onlyHere, "the node stores it when Redis is back")
-		b.shows("paid", false, false)
+		a.run(true, "ban --limit paid --key ann --for 1h", onlyHere, "ban the key again once Redis works")
 	}, a, b)
+	b.shows("paid", false, false)
+	a.expectQuiet(a.run(true, "ban --limit paid --key ann --for 1h"))
 	b.shows("paid", true, false)
 	b.run(true, "bans", "only the bans that were made on this node")
 }
@@ -142,11 +146,11 @@ func TestLiftedBanStaysLiftedWithoutGossip(t *testing.T) {
 	a.run(true, "ban --limit paid --key ann --for 24h")
 	redis.Do("CONFIG", "SET", "maxmemory", "1")
 	b.run(true, "ban --limit paid --key ann --for 1h", "Redis has not stored the ban")
-	b.run(false, "unban --limit paid --key ann", "Redis is out of memory")
+	b.run(false, "unban --limit paid --key ann", "Redis is out of memory", "unban again then")
 	redis.Do("CONFIG", "SET", "maxmemory", "0")
 	b.awaitRedis(true)
-	b.shows("paid", false, false)
-	b.run(true, "unban --limit paid --key ann", "another replica can keep its own copy")
+	b.shows("paid", true, false)
+	b.run(true, "unban --limit paid --key ann", "unbanned", "another replica can keep its own copy")
 	testkit.Eventually(t, 15*time.Second, "the ban to leave the list without a request of its key", func() bool {
 		return !strings.Contains(a.run(true, "bans"), "paid ann")
 	})

@@ -60,7 +60,7 @@ func (d *Daemon) warnIfBanNotStored(c *change, end time.Time) {
 	const tolerance = time.Second
 	stored := d.forms.BanInStore(c.ctx, limitname.Of(c.target.Counting(d.node)), c.target.Key)
 	if (stored - time.Until(end)).Abs() > tolerance {
-		c.Warn("only this node has changed, because it does not gossip and Redis has not stored the ban: the node stores it when Redis is back, unless the node stops first")
+		c.Warn("only this node has changed, because it does not gossip and Redis has not stored the ban: ban the key again once Redis works")
 	}
 }
 
@@ -72,19 +72,15 @@ func explainStoreFailure(err error, outcome func(*stint.StoreError) string) erro
 		return err
 	}
 	cause := "Redis is unavailable"
-	switch {
-	case failure.Cause == stint.CauseMemory:
+	switch failure.Cause {
+	case stint.CauseMemory:
 		cause = "Redis is out of memory"
-	case isRefusal(failure):
+	case stint.CauseForbidden, stint.CauseScript, stint.CauseKey:
 		cause = fmt.Sprintf("Redis has refused the change (%v)", failure.Err)
 	}
 	plain := api.NewError(err, http.StatusServiceUnavailable)
 	plain.Message = cause + ", so " + outcome(failure)
 	return plain
-}
-
-func isRefusal(e *stint.StoreError) bool {
-	return e.Cause == stint.CauseForbidden || e.Cause == stint.CauseScript || e.Cause == stint.CauseKey
 }
 
 // refundOutcome describes a reset or refund that Redis has failed.
@@ -96,10 +92,12 @@ func refundOutcome(e *stint.StoreError) string {
 }
 
 // unbanOutcome describes an unban that Redis has failed.
-func unbanOutcome(e *stint.StoreError) string {
-	const lifted = "the ban is lifted only on this node and those that gossip with it: "
-	if e.Cause == stint.CauseOther || isRefusal(e) {
-		return lifted + "Redis may still have it, so unban again once Redis works"
+func (d *Daemon) unbanOutcome(e *stint.StoreError) string {
+	switch {
+	case d.forms.Reach().OnlyStore:
+		return "the ban is lifted only on this node, and only until Redis works: unban again then"
+	case e.Cause == stint.CauseKey:
+		return "the ban is lifted only on the nodes"
 	}
-	return lifted + "this node lifts it in Redis once Redis works, but if the node stops before that, unban again"
+	return "the ban is lifted only on the nodes: this one lifts it in Redis once Redis works, but if it stops before that, unban again"
 }

@@ -55,7 +55,6 @@ type BackendRequest struct {
 type Cause uint8
 
 const (
-	causeOther     Cause = 0
 	causeForbidden Cause = 8
 	causeScript    Cause = 9
 	// CauseKey is a failure that affects only one key. It does not open the breaker.

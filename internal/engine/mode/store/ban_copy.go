@@ -21,7 +21,7 @@ const (
 // shorten such a ban only in the backend, so each request first compares the copy with it, and the flusher does so
 // for keys without requests. The node keeps the copy to list the ban, and to enforce it while the backend fails.
 //
-// A ban is no copy until the backend has got it, if the backend may have lost it, or if it comes from the state file. Only this
+// A ban is no copy if the backend never got it or may have lost it, or if it comes from the state file. Only this
 // node can lift such a ban, because the backend cannot say whether another node has.
 //
 // "How do bans work without gossip?" in strict/README.md has the ordinary case.
