@@ -13,7 +13,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit/sampletest"
 )
 
-// This file follows the steps for changing a limit in docs/reference/limits.md and docs/on-call.md.
+// This file follows the steps for changing a limit in docs/reference/limits.md, docs/on-call.md and the
+// godoc of Node.SetLimit.
 
 var (
 	byQuery = httplimit.ValueFunc(func(r *http.Request) any { return r.URL.RawQuery })

@@ -5,7 +5,7 @@
 //
 //   - TestBurstTable, in internal/testkit/sim, checks the simultaneous bursts in docs/modes.md. It checks up to
 //     10 nodes with STINT_SWEEP=1, and all rows with STINT_SOAK=1m.
-//   - TestRegionsAccuracy, in test/owner, checks the regions in docs/reference/sizing.md, with STINT_SWEEP=1.
+//   - TestRegionsAccuracy, in test/owner, checks the regions in the godoc of stint.Shared, with STINT_SWEEP=1.
 //   - TestMemoryTable and TestDefaultsTable, in internal/engine/capacity, check that page's capacities.
 //   - TestHeapOfARememberedLogin, in test/perf, checks that page's heap of a remembered login, with STINT_SWEEP=1.
 //   - TestExistingUsage checks the usage after a change of plan in docs/reference/quotas.md.

@@ -14,7 +14,7 @@ import (
 )
 
 // TestRegionsAccuracy offers one key three times its limit, evenly over the nodes, and compares
-// what the cluster allows with what a single node does, and with the table below, which docs/reference/sizing.md
+// what the cluster allows with what a single node does, and with the table below, which the godoc of stint.Shared
 // summarizes.
 //
 // Six nodes in three regions enforce 100/s for 10 s of virtual time. With STINT_SWEEP=1 and -v, the test prints

@@ -24,7 +24,7 @@ const (
 // A ban is no copy if the backend never got it or may have lost it, or if it comes from the state file. Only this
 // node can lift such a ban, because the backend cannot say whether another node has.
 //
-// "How do bans work without gossip?" in strict/README.md has the ordinary case.
+// If the backend no longer has a copy's ban, and has lost no data, another node must have lifted it.
 type banCopies struct {
 	mu     sync.Mutex // acquired before the engine's lock
 	byHash map[uint64]banCopy
