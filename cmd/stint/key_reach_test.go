@@ -146,7 +146,7 @@ func TestLiftedBanStaysLiftedWithoutGossip(t *testing.T) {
 	a.run(true, "ban --limit paid --key ann --for 24h")
 	redis.Do("CONFIG", "SET", "maxmemory", "1")
 	b.run(true, "ban --limit paid --key ann --for 1h", "Redis has not stored the ban")
-	b.run(false, "unban --limit paid --key ann", "Redis is out of memory", "unban again then")
+	b.run(false, "unban --limit paid --key ann", "Redis is out of memory", "unban again once Redis works")
 	redis.Do("CONFIG", "SET", "maxmemory", "0")
 	b.awaitRedis(true)
 	b.shows("paid", true, false)

@@ -95,7 +95,7 @@ func refundOutcome(e *stint.StoreError) string {
 func (d *Daemon) unbanOutcome(e *stint.StoreError) string {
 	switch {
 	case d.forms.Reach().OnlyStore:
-		return "the ban is lifted only on this node, and only until Redis works: unban again then"
+		return "only this node has lifted the ban, and Redis may still enforce it: unban again once Redis works"
 	case e.Cause == stint.CauseKey:
 		return "the ban is lifted only on the nodes"
 	}
