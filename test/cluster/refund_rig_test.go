@@ -32,6 +32,7 @@ type refundRig struct {
 	limit     stint.Limit
 	configure func(i int, cfg *stint.Config)
 	running   map[int]*refundNode
+	hasFiles  bool
 }
 
 type refundNode struct {
@@ -75,6 +76,7 @@ func (r *refundRig) must(err error) {
 // useFiles gives each node a state file.
 func (r *refundRig) useFiles() {
 	dir := r.TempDir()
+	r.hasFiles = true
 	r.configure = func(i int, cfg *stint.Config) { cfg.StateFile = filepath.Join(dir, fmt.Sprint(i)) }
 }
 
