@@ -55,7 +55,7 @@ func TestDeployWithDNSSeed(t *testing.T) {
 	testkit.Eventually(t, 10*time.Second, "both daemons have served takes as one cluster", func() bool {
 		return history.Totals()[fleet.Admitted] >= 500 && !slices.ContainsFunc(nodes, func(n *fleet.Node) bool {
 			s, err := n.Stats()
-			return err != nil || !s.Settled(1)
+			return err != nil || len(s.Peers) != 1 || !s.Peers[0].InSession // under traffic, some update may always be in flight
 		})
 	})
 	for i, old := range nodes {
