@@ -74,12 +74,7 @@ func (r run) latestDate(c *caller, e, d request) time.Time {
 		if e.released.IsZero() {
 			return d.end
 		}
-		known := e.released.Add(gossipTime + r.fault.delay)
-		frozen := r.fault.name == "freeze" && e.replica == 0 && e.start.Before(r.began) && e.released.After(r.began)
-		if frozen && r.mode.Mode == stint.Strict { // the release waits until the replica's circuit has closed
-			known = known.Add(probeTime)
-		}
-		return known.Add(-slotTime)
+		return e.released.Add(gossipTime + r.fault.delay - slotTime)
 	}
 
 	last, batchEnd := e.end, r.batchEnd(c.limit, e)

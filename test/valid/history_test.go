@@ -19,9 +19,6 @@ const (
 	leaseTime    = time.Second
 )
 
-// probeTime is the pause between two probes of Redis. One that has waited out a freeze is too slow to close the circuit.
-const probeTime = 250 * time.Millisecond
-
 const (
 	rounding   = 0.01                 // of an event: Redis counts time in microseconds
 	clockError = 5 * time.Millisecond // moves a replica's windows, because it learns the cluster's time over the network
