@@ -145,7 +145,7 @@ func TestRefundsOfBothSidesSurviveDivergence(t *testing.T) {
 			r.returnEvents(node, 200, "two returns")
 		})
 		least := int64(400)
-		if r.hasFiles { // the newer file has only the time of its reset, so the other side's log refunds the 900 again
+		if r.hasFiles { // the other side's reset does not say whether it followed the file's, so it refunds the 900 again
 			least = 0
 		}
 		r.checkUsed(least, 400, "two resets")
