@@ -16,12 +16,13 @@ import { formatDuration, formatNumber, printable } from './dom.js';
  * @returns {Verdict}
  */
 export function verdictOf(rows, lookup, typed) {
-  if (lookup.listed || !isTwoCallers(rows)) return verdictOfOne(rows, lookup, typed);
+  // One ban can cover a name in both readings, and its digest is then no sign of a second caller.
+  const digests = rows.filter((r) => r.secret && !isUnused(r));
+  const bothBanned = digests.length > 0 && digests.every((a) => a.banned && rows.some((b) => b.limit === a.limit && !b.secret && b.banned));
+  if (lookup.listed || !isTwoCallers(rows) || bothBanned) return verdictOfOne(rows, lookup, typed);
 
   const asSecret = verdictOfOne(rows.filter((r) => r.secret || r.common), lookup, typed);
   const asID = verdictOfOne(rows.filter((r) => !r.secret), lookup, typed);
-  const bothBanned = rows.every((r) => r.ok || r.banned) && asID.headline[1] === 'bad' && asID.headline[0] === asSecret.headline[0];
-  if (bothBanned) return verdictOfOne(rows, lookup, typed);
   return {
     headline: ['This name is two callers: an API key and an ID', 'warn'],
     details: [`As an API key: ${asSecret.headline[0]}.`, `As an ID: ${asID.headline[0]}.`, 'The rows of the API key show its digest, which has "sha256:" in it.'],
