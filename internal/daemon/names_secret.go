@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/stint-go/stint"
@@ -127,19 +128,34 @@ func (d *Daemon) anySeen(ctx context.Context, all []candidate, onlyStoreOf strin
 }
 
 func (d *Daemon) isSeen(ctx context.Context, c *candidate, onlyStoreOf string) bool {
-	counting := c.Counting(d.node)
-	_, overridden := d.node.Override(c.Key, counting)
-	changed := overridden || d.node.Banned(c.Key, c.Base) || d.node.Banned(c.Key, c.Limit)
-	if d.recentlyDenied(&c.Target) || changed && !c.Secret {
+	if d.isMarked(c) {
 		return true
 	}
 
 	inStore := c.Limit.Mode == stint.Strict || c.Base.Mode == stint.Strict
 	mayAskStore := c.Secret && slices.Contains([]string{"", limitname.Of(c.Base), limitname.Of(c.Limit)}, onlyStoreOf)
 	if inStore && !mayAskStore {
-		return d.forms.HasUsage(limitname.Of(counting), c.Key)
+		return d.usedInTable(c)
 	}
 	return d.stateOf(ctx, &c.Target).used
+}
+
+// isMarked reports whether c has been seen, whatever its usage is.
+func (d *Daemon) isMarked(c *candidate) bool {
+	_, overridden := d.node.Override(c.Key, c.Counting(d.node))
+	changed := overridden || d.node.Banned(c.Key, c.Base) || d.node.Banned(c.Key, c.Limit)
+	return d.recentlyDenied(&c.Target) || changed && !c.Secret
+}
+
+func (d *Daemon) usedInTable(c *candidate) bool {
+	return d.forms.HasUsage(limitname.Of(c.Counting(d.node)), c.Key)
+}
+
+// skipsID reports whether a peek reads as a secret a name that its limit has seen as an ID. It asks no owner or store.
+func (d *Daemon) skipsID(n *naming) bool {
+	return n.key().Secret && slices.ContainsFunc(n.best, func(c candidate) bool {
+		return !c.Secret && strings.EqualFold(c.Key, n.name) && (d.usedInTable(&c) || d.isMarked(&c))
+	})
 }
 
 // unseenDigests returns, with their state, the secrets among all if the name has been seen only as an ID.
