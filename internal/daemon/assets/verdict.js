@@ -18,7 +18,7 @@ import { formatDuration, formatNumber, printable } from './dom.js';
 export function verdictOf(rows, lookup, typed) {
   // One ban can cover a name in both readings, and its digest is then no sign of a second caller.
   const digests = rows.filter((r) => r.secret && !isUnused(r));
-  const bothBanned = digests.length > 0 && digests.every((a) => a.banned && rows.some((b) => b.limit === a.limit && !b.secret && b.banned));
+  const bothBanned = digests.length > 0 && digests.every((a) => a.banned && !a.used && rows.some((b) => b.limit === a.limit && !b.secret && b.banned));
   if (lookup.listed || !isTwoCallers(rows) || bothBanned) return verdictOfOne(rows, lookup, typed);
 
   const asSecret = verdictOfOne(rows.filter((r) => r.secret || r.common), lookup, typed);
