@@ -31,7 +31,7 @@ func (l *Limiter) banIfExceeded(ctx context.Context, key string, n int64, d *Dec
 	if length == 0 || d.Banned || callopt.BansNothing(ctx) {
 		return
 	}
-	ctx = callopt.Detach(ctx) // disconnecting must not avoid the ban
+	ctx = context.WithoutCancel(ctx) // disconnecting must not avoid the ban
 	peek := l.request(op.Peek, key, n)
 	verdict := l.judgeDenial(ctx, &peek, d, res)
 	if verdict == hadBan || verdict == startBan && l.banAutomatically(ctx, key, length) {
