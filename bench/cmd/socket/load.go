@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -31,12 +32,52 @@ type arrival struct {
 
 // steady returns a schedule of Poisson arrivals from the usual clients. Its last request is the first one after length.
 func steady(random *rand.Rand, replicas, rate int, length time.Duration) (schedule []arrival) {
+	first := 0
+	if rate != highRate {
+		first = 2 * clientCount // other clients, because none would reach its limit at this rate
+	}
 	client := rand.NewZipf(random, zipfS, zipfV, clientCount-1)
 	for at := time.Duration(0); at < length; {
 		at += time.Duration(random.ExpFloat64() * float64(time.Second) / float64(rate))
-		schedule = append(schedule, arrival{at, random.IntN(replicas), int(client.Uint64())})
+		schedule = append(schedule, arrival{at, random.IntN(replicas), first + int(client.Uint64())})
 	}
 	return schedule
+}
+
+// clientsAbove returns how many clients exceed a limit per minute at the higher rate. They are the first ones.
+func clientsAbove(limit int64) (n int) {
+	weight := func(client int) float64 { return math.Pow(float64(zipfV+client), -zipfS) }
+	var sum float64
+	for client := range clientCount {
+		sum += weight(client)
+	}
+	for 60*highRate*weight(n)/sum > float64(limit) {
+		n++
+	}
+	return n
+}
+
+// exhaust sends requests for each of the first n clients until one is denied, as lasting traffic would have. It returns
+// the number of requests.
+func exhaust(targets []*target, n int) (requests int, err error) {
+	const workers = 8
+	var sent [workers]int
+	var errs [workers]error
+	var done sync.WaitGroup
+	for w := range workers {
+		done.Go(func() {
+			for client := w; client < n && errs[w] == nil; sent[w]++ {
+				if _, errs[w] = targets[sent[w]%len(targets)].get(client); errors.Is(errs[w], errDenied) {
+					client, errs[w] = client+workers, nil
+				}
+			}
+		})
+	}
+	done.Wait()
+	for _, n := range sent {
+		requests += n
+	}
+	return requests, errors.Join(errs[:]...)
 }
 
 // wakeUp returns one request for each replica, because a replica checks its connection to Redis after a pause.
