@@ -17,5 +17,8 @@ func owner(ch chan<- prometheus.Metric, s *stint.OwnerStats) {
 	}
 	ch <- gauge(ownerPending, float64(s.Pending))
 	ch <- gauge(ownerOpenCircuits, float64(s.OpenCircuits))
+	if s.SharesPaused != "" {
+		ch <- gauge(sharesPaused, 1, s.SharesPaused)
+	}
 	ch <- latency(ownerTime, s.Latency, s.LatencySum)
 }

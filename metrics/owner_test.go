@@ -34,6 +34,7 @@ func TestOwner(t *testing.T) {
 		for node, lines := range map[*stint.Node][]string{
 			owner: {
 				`stint_owner_served_total 1`,
+				`stint_forwarded_events_total{limit="login"} 1`,
 				`stint_takes_total{limit="login",result="allowed",source="owner"} 2`,
 				`stint_takes_total{limit="login",result="allowed",source="fallback"} 0`,
 				`stint_owner_fallback_events_total{choice="peers"} 0`,

@@ -239,3 +239,15 @@ func TestClusterCountsExactly(t *testing.T) {
 	}
 	t.Run("owner in real time", count(3, stint.Owner, 0))
 }
+
+func TestClusterReportsExactRemaining(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		nodes, limit := stinttest.Cluster(t, 3), stint.PerHour(100).WithName("api")
+		time.Sleep(time.Second)
+		for i := range 6 {
+			if d := nodes[i%3].Allow("ann", limit); d.Remaining != int64(99-i) {
+				t.Errorf("take %d: got %+v", i, d)
+			}
+		}
+	})
+}

@@ -43,6 +43,22 @@ func TestOwnerSeeds(t *testing.T) {
 	}
 }
 
+// TestShareSeeds is TestOwnerSeeds for limits with shares.
+func TestShareSeeds(t *testing.T) {
+	shares, takes := 0, 0
+	for seed := range seeds(t, testkit.Size(40, 200, 800)) {
+		w := newShareWorld(Options{Seed: seed, Trace: traceOutput()})
+		if err := w.run(); err != nil {
+			t.Errorf("%v\nto trace: STINT_SEED=%d go test ./internal/testkit/sim -run TestShareSeeds -sim.trace", err, seed)
+		}
+		shares, takes = shares+w.sharesTaken, takes+w.Stats.Takes
+	}
+	t.Logf("%d of %d takes were within a share", shares, takes)
+	if shares == 0 && ranAllSeeds(t) {
+		t.Error("no take was within a share")
+	}
+}
+
 // Every handover rule is needed. Without it, joins and leaves alone give a key two owners or a wrong count,
 // in a seed that otherwise passes.
 //

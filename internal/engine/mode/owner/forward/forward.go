@@ -2,6 +2,9 @@
 //
 // Requests to a peer are pipelined on one [cluster.Stream], behind a circuit breaker. A request
 // is written at most once, and every error states whether the peer may have executed it.
+//
+// A peer answers a stream's requests in order. So a request that it may have to hold back goes on a second stream,
+// where it delays only its own kind; see [Forwarder.CallWaiting].
 package forward
 
 import (
@@ -41,7 +44,10 @@ type Config struct {
 	// Handle executes a request and returns its response, appended to the empty buffer that it
 	// is given. It must not keep either slice. An error means that the request was malformed and
 	// had no effect. While it runs, the peer's later requests wait.
-	Handle func(from uint64, request, response []byte) ([]byte, error)
+	//
+	// If again is not nil, the request has had no effect, and may succeed once that channel is closed. Handle is then
+	// called again for a request of CallWaiting. Any other gets the response.
+	Handle func(from uint64, request, response []byte) (_ []byte, again <-chan struct{}, _ error)
 
 	// Late is called, on a goroutine of its own, with a response that arrived after its call had
 	// timed out. age is the time since that call began. Close cancels ctx and waits for it.
@@ -51,10 +57,11 @@ type Config struct {
 	// timeouts. One is not enough, because the caller may have stalled.
 	TripOnSilence bool
 
-	Timeout    time.Duration                 // bounds how long Close waits for a peer
-	TimeoutFor func(to uint64) time.Duration // for each call, including any dial; it must not block
-	Logger     *slog.Logger
-	Name       func(peer uint64) string // for the log
+	Timeout     time.Duration                 // bounds how long Close waits for a peer
+	TimeoutFor  func(to uint64) time.Duration // for each call, including any dial; it must not block
+	WaitTimeout func() time.Duration          // likewise, for CallWaiting
+	Logger      *slog.Logger
+	Name        func(peer uint64) string // for the log
 }
 
 // Forwarder sends and serves one node's requests. It is safe for concurrent use.
@@ -71,12 +78,18 @@ type Forwarder struct {
 	accepted                          atomic.Bool
 
 	mu    sync.RWMutex // taken before peer.mu
-	peers map[uint64]*peer
+	peers map[lane]*peer
+}
+
+// A lane names one of the two streams to a member.
+type lane struct {
+	member uint64
+	waits  bool // it has the requests of CallWaiting
 }
 
 // New returns a Forwarder. It has no goroutine or stream until it is used.
 func New(cfg Config) *Forwarder {
-	f := &Forwarder{cfg: cfg, start: time.Now(), peers: make(map[uint64]*peer)}
+	f := &Forwarder{cfg: cfg, start: time.Now(), peers: make(map[lane]*peer)}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	f.calls.New = func() any { return &call{done: make(chan error, 1)} }
 	return f
@@ -88,6 +101,16 @@ func (f *Forwarder) now() int64 { return int64(time.Since(f.start)) }
 // overlap. It waits until ctx ends or the call times out, which it reports by wrapping
 // [context.DeadlineExceeded]. The timeout is the peer's, unless callopt.WithFallback shortens it.
 func (f *Forwarder) Call(ctx context.Context, to uint64, request, into []byte) ([]byte, error) {
+	return f.call(ctx, lane{member: to}, kindRequest, request, into)
+}
+
+// CallWaiting is [Forwarder.Call] for a request that the peer holds back until it can answer, for at most
+// Config.WaitTimeout. A peer that does not know such requests rejects it.
+func (f *Forwarder) CallWaiting(ctx context.Context, to uint64, request, into []byte) ([]byte, error) {
+	return f.call(ctx, lane{member: to, waits: true}, kindWaitingRequest, request, into)
+}
+
+func (f *Forwarder) call(ctx context.Context, to lane, kind byte, request, into []byte) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return into, notSent(err)
 	}
@@ -99,7 +122,7 @@ func (f *Forwarder) Call(ctx context.Context, to uint64, request, into []byte) (
 		return into, notSent(net.ErrClosed)
 	}
 	c := f.calls.Get().(*call)
-	c.data = appendFrame(c.data, kindRequest, request)
+	c.data = appendFrame(c.data, kind, request)
 	started := f.now()
 	err := p.roundTrip(ctx, c, started)
 	if err == nil {
@@ -114,10 +137,13 @@ func (f *Forwarder) Call(ctx context.Context, to uint64, request, into []byte) (
 }
 
 // Connect dials a peer in the background, so that the first call does not have to.
-func (f *Forwarder) Connect(to uint64) { f.peer(to) }
+func (f *Forwarder) Connect(to uint64) { f.peer(lane{member: to}) }
+
+// ConnectWaiting is [Forwarder.Connect] for [Forwarder.CallWaiting].
+func (f *Forwarder) ConnectWaiting(to uint64) { f.peer(lane{member: to, waits: true}) }
 
 // peer returns the state for a peer, which it starts if necessary, or nil after Close.
-func (f *Forwarder) peer(id uint64) *peer {
+func (f *Forwarder) peer(id lane) *peer {
 	f.mu.RLock()
 	p := f.peers[id]
 	f.mu.RUnlock()
@@ -138,9 +164,11 @@ func (f *Forwarder) peer(id uint64) *peer {
 func (f *Forwarder) Drop(id uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if p := f.peers[id]; p != nil {
-		delete(f.peers, id)
-		p.cancel()
+	for _, l := range []lane{{member: id}, {member: id, waits: true}} {
+		if p := f.peers[l]; p != nil {
+			delete(f.peers, l)
+			p.cancel()
+		}
 	}
 }
 
@@ -177,7 +205,7 @@ func (f *Forwarder) Stats() Stats {
 	for _, p := range f.peers {
 		p.mu.Lock()
 		s.Pending += len(p.pending)
-		if p.breaker.State().Open() || p.slow.Open(f.now()) {
+		if !p.waits && (p.breaker.State().Open() || p.slow.Open(f.now())) {
 			s.OpenCircuits++
 		}
 		p.mu.Unlock()

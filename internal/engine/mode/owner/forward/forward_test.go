@@ -27,6 +27,7 @@ func newForwarder(cfg Config) *Forwarder {
 	cfg.Logger = slog.New(slog.DiscardHandler)
 	cfg.Name = func(peer uint64) string { return fmt.Sprint(peer) }
 	cfg.TimeoutFor = func(uint64) time.Duration { return cfg.Timeout }
+	cfg.WaitTimeout = func() time.Duration { return 4 * cfg.Timeout }
 	return New(cfg)
 }
 
@@ -46,14 +47,14 @@ type countingConn struct {
 
 func (c countingConn) Write(b []byte) (int, error) { c.writes.Add(1); return c.Conn.Write(b) }
 
-func echo(_ uint64, request, response []byte) ([]byte, error) {
+func echo(_ uint64, request, response []byte) ([]byte, <-chan struct{}, error) {
 	switch string(request) {
 	case "bad":
-		return nil, errMalformed
+		return nil, nil, errMalformed
 	case "slow":
 		time.Sleep(timeout * 3 / 2)
 	}
-	return append(response, request...), nil
+	return append(response, request...), nil, nil
 }
 
 func key(b byte) []byte { return bytes.Repeat([]byte{b}, cluster.KeySize) }
@@ -272,7 +273,7 @@ func FuzzFrames(f *testing.F) {
 		f.Add([]byte{kind, 0x01, 0, 0, 'x'})
 	}
 	f.Fuzz(func(t *testing.T, input []byte) {
-		server := newForwarder(Config{Handle: func(_ uint64, in, out []byte) ([]byte, error) { return append(out, in...), nil }})
+		server := newForwarder(Config{Handle: func(_ uint64, in, out []byte) ([]byte, <-chan struct{}, error) { return append(out, in...), nil, nil }})
 		var replies bytes.Buffer
 		if !server.answer(1, struct {
 			io.Reader
@@ -281,7 +282,7 @@ func FuzzFrames(f *testing.F) {
 			t.Error("an executed request was not answered")
 		}
 		read := func(b []byte, waiting int) (int64, error) {
-			p := newPeer(newForwarder(Config{}), 1)
+			p := newPeer(newForwarder(Config{}), lane{member: 1})
 			p.pending, p.written = make([]pendingCall, waiting), waiting
 			err := p.readReplies(bytes.NewReader(b))
 			return int64(waiting - p.written), err
@@ -293,5 +294,41 @@ func FuzzFrames(f *testing.F) {
 		if n, _ := read(input, 3); n > int64(min(3, len(input)/headerSize)) {
 			t.Errorf("read %d replies from %d bytes", n, len(input))
 		}
+	})
+}
+
+func TestWaitingRequestDelaysNoOther(t *testing.T) {
+	withNodes(t, func(t *testing.T, _ *memnet.Network, a, b, _ *node) {
+		ready := make(chan struct{})
+		b.cfg.Handle = func(from uint64, request, response []byte) ([]byte, <-chan struct{}, error) {
+			select {
+			case <-ready:
+			default:
+				if string(request) == "held" {
+					return append(response, "not yet"...), ready, nil
+				}
+			}
+			return echo(from, request, response)
+		}
+		var calls sync.WaitGroup
+		wait := func(request string, atLeast, atMost time.Duration) {
+			calls.Go(func() {
+				start := time.Now()
+				got, err := a.CallWaiting(t.Context(), 2, []byte(request), nil)
+				if took := time.Since(start); string(got) != request || err != nil || took < atLeast || took > atMost {
+					t.Errorf("%s: got %q, %v after %v", request, got, err, took)
+				}
+			})
+			time.Sleep(time.Microsecond)
+		}
+		wait("ahead", 0, timeout/2)
+		wait("held", timeout, 3*timeout)
+		time.Sleep(timeout)
+		a.expect(t, 2, "ordinary", nil)
+		if got, err := a.Call(t.Context(), 2, []byte("held"), nil); string(got) != "not yet" || err != nil {
+			t.Errorf("a request that cannot wait got %q, %v", got, err)
+		}
+		close(ready)
+		calls.Wait()
 	})
 }

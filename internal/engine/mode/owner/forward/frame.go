@@ -15,6 +15,8 @@ const (
 	kindRejected = 3 // the request was malformed and had no effect
 	kindClosing  = 4 // no unanswered request was or will be executed
 
+	kindWaitingRequest = 5 // its response may be held back
+
 	headerSize = 4
 	bufferSize = 16 << 10 // of a stream's reads and writes, unless a frame is larger
 

@@ -50,5 +50,5 @@ func (p *peer) reportLate(s *pendingCall, response []byte, err error) {
 	request := s.lateRequest
 	kept := slices.Clone(response)
 	age := time.Duration(p.f.now() - s.started)
-	p.f.wg.Go(func() { p.f.cfg.Late(p.f.ctx, p.id, request, kept, age) })
+	p.f.wg.Go(func() { p.f.cfg.Late(p.f.ctx, p.member, request, kept, age) })
 }

@@ -14,6 +14,7 @@ const slowWarningInterval = int64(time.Minute)
 type outageLog struct {
 	f           *Forwarder
 	peer        uint64
+	quiet       bool         // the log of the peer's other lane reports its failures
 	leaving     bool         // the peer has said that it is shutting down
 	unreachable bool         // that has been logged, and its end has not
 	quietUntil  atomic.Int64 // no warning of a slow peer before then
@@ -32,7 +33,7 @@ func (l *outageLog) failed(err error, wasOpen, open bool) {
 	cfg := &l.f.cfg
 	l.leaving = l.leaving || err == errPeerClosing
 	switch {
-	case l.leaving, l.unreachable, !open: // expected, already logged, or not yet an outage
+	case l.quiet, l.leaving, l.unreachable, !open: // expected, already logged, or not yet an outage
 	case wasOpen:
 		l.unreachable = true
 		cfg.Logger.Warn("owner unreachable: circuit breaker open, applying on_failure policies", "peer", cfg.Name(l.peer), "err", err)
@@ -45,7 +46,7 @@ func (l *outageLog) failed(err error, wasOpen, open bool) {
 func (l *outageLog) slow() {
 	cfg := &l.f.cfg
 	now, quietUntil := l.f.now(), l.quietUntil.Load()
-	if now >= quietUntil && l.quietUntil.CompareAndSwap(quietUntil, now+slowWarningInterval) {
+	if !l.quiet && now >= quietUntil && l.quietUntil.CompareAndSwap(quietUntil, now+slowWarningInterval) {
 		cfg.Logger.Warn("owner slow to respond: circuit breaker open, applying on_failure policies", "peer", cfg.Name(l.peer))
 	}
 }

@@ -50,6 +50,11 @@ func (f *Forwarder) linger() time.Duration { return min(f.cfg.Timeout, 250*time.
 func (f *Forwarder) answer(from uint64, conn io.ReadWriter) bool {
 	r := bufio.NewReaderSize(conn, bufferSize)
 	var out, response []byte
+	write := func() (ok bool) {
+		_, err := conn.Write(out)
+		out = reuse(out)
+		return err == nil
+	}
 	for len(out) > 0 || f.ctx.Err() == nil { // after Close, go on until the replies in out are written
 		kind, request, err := readFrame(r)
 		if err != nil {
@@ -58,11 +63,20 @@ func (f *Forwarder) answer(from uint64, conn io.ReadWriter) bool {
 			}
 			break
 		}
-		if kind == kindRequest {
-			response, err = f.cfg.Handle(from, request, reuse(response))
+		isRequest := kind == kindRequest || kind == kindWaitingRequest
+		for handle := isRequest; handle; {
+			var again <-chan struct{}
+			response, again, err = f.cfg.Handle(from, request, reuse(response))
+			if again == nil || kind != kindWaitingRequest {
+				break
+			}
+			if len(out) > 0 && !write() { // earlier replies must not wait
+				return false
+			}
+			handle = f.await(again)
 		}
 		switch {
-		case kind != kindRequest || err != nil:
+		case !isRequest || err != nil:
 			f.malformed.Add(1)
 			out = appendFrame(out, kindRejected, nil)
 		case len(response) > MaxPayload: // it was executed, so kindRejected would be untrue
@@ -71,12 +85,19 @@ func (f *Forwarder) answer(from uint64, conn io.ReadWriter) bool {
 			f.served.Add(1)
 			out = appendFrame(out, kindResponse, response)
 		}
-		if len(out) >= bufferSize || !hasFrame(r) {
-			if _, err := conn.Write(out); err != nil {
-				return false
-			}
-			out = reuse(out)
+		if (len(out) >= bufferSize || !hasFrame(r)) && !write() {
+			return false
 		}
 	}
 	return len(out) == 0
+}
+
+// await waits until again is closed. It reports false if the Forwarder is closed first.
+func (f *Forwarder) await(again <-chan struct{}) bool {
+	select {
+	case <-again:
+		return true
+	case <-f.ctx.Done():
+		return false
+	}
 }

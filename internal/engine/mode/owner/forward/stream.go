@@ -23,7 +23,7 @@ func (p *peer) run() {
 	for {
 		started := p.f.now()
 		ctx, cancel := context.WithTimeout(p.ctx, max(breaker.ProbeTimeout, p.timeout()))
-		stream, err := p.f.cfg.Dial(ctx, p.id)
+		stream, err := p.f.cfg.Dial(ctx, p.member)
 		cancel()
 		if err == nil {
 			p.log.connected()
@@ -80,8 +80,8 @@ func (p *peer) awaitDial(open bool) bool {
 func (p *peer) stop() {
 	p.cancel()
 	p.f.mu.Lock()
-	if p.f.peers[p.id] == p {
-		delete(p.f.peers, p.id)
+	if p.f.peers[p.lane] == p {
+		delete(p.f.peers, p.lane)
 	}
 	p.f.mu.Unlock()
 	p.mu.Lock()

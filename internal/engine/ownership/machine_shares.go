@@ -1,0 +1,245 @@
+package ownership
+
+import (
+	"cmp"
+	"iter"
+	"math"
+	"math/bits"
+	"slices"
+)
+
+// This file is the part of a Machine that closes and opens sectors. It gathers the facts for [SectorState.next].
+//
+// A node closes sectors in a round. It lists them in a notice with a new round number. Each peer stops taking shares
+// there, flushes those that it has taken, and echoes the number in a notice that follows its log.
+
+// maxSharers is the most owners that use shares. Among more, no small limit has a share that is worth its rounds.
+const maxSharers = 13
+
+// Patience is how long a round waits for a peer, in nanoseconds. A peer that outlasts it is skipped until it has caught
+// up, and can exceed a limit by its share.
+type Patience struct {
+	Silent int64 // since the peer's last frame
+	Slow   int64 // in all, because an echo waits behind a log, which lags by several trips on a slow link
+}
+
+// sharing is a Machine's state about shares.
+type sharing struct {
+	shares   *Shares    // the latest output
+	terms    Terms      // as announced, without Echo
+	wanted   Sectors    // that keys of this node need closed
+	facts    sectorSets // behind the states of shares
+	patience Patience
+	declined Pause // why this node takes no shares, if it takes none
+	due      int64 // when a round's patience can end next
+}
+
+// sectorSets has the [sectorFacts] of all sectors.
+type sectorSets struct{ needed, awaited, peerClosed Sectors }
+
+func (s *sectorSets) of(sector int) sectorFacts {
+	return sectorFacts{needed: s.needed.has(sector), awaited: s.awaited.has(sector), peerClosed: s.peerClosed.has(sector)}
+}
+
+// changedFrom yields the sectors whose facts differ from old. The others keep their state.
+func (s *sectorSets) changedFrom(old *sectorSets) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i := range s.needed {
+			word := (s.needed[i] ^ old.needed[i]) | (s.awaited[i] ^ old.awaited[i]) | (s.peerClosed[i] ^ old.peerClosed[i])
+			for ; word != 0; word &= word - 1 {
+				if !yield(i*64 + bits.TrailingZeros64(word)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func newSharing() sharing {
+	return sharing{shares: new(Shares), patience: Patience{Silent: 500_000_000, Slow: 2_000_000_000}, due: math.MaxInt64}
+}
+
+// DeclineShares keeps this node, and so its whole cluster, from taking shares.
+func (m *Machine) DeclineShares(why Pause) { m.declined, m.dirty = why, true }
+
+// SetPatience replaces the default of 500 ms for a silent peer and 2 s for a slow one.
+func (m *Machine) SetPatience(p Patience) {
+	m.dirty = m.dirty || p != m.patience && len(m.shares.rounds) > 0
+	m.patience = p
+}
+
+// SetSlow records whether this node has a slow link.
+func (m *Machine) SetSlow(slow bool) {
+	m.dirty = m.dirty || slow != m.terms.Slow
+	m.terms.Slow = slow
+}
+
+// Heard records a frame from a peer.
+func (m *Machine) Heard(now int64, from uint64) {
+	if i, ok := m.find(from); ok {
+		m.members[i].heardAt = now
+	}
+}
+
+// CloseSector closes the sector of a key that this node owns.
+func (m *Machine) CloseSector(hash uint64) {
+	m.dirty = m.dirty || !m.wanted.has(sectorOf(hash))
+	m.wanted.add(sectorOf(hash))
+}
+
+// KeepClosed opens the sectors of [Machine.CloseSector], except the given ones.
+func (m *Machine) KeepClosed(needed Sectors) {
+	before := m.wanted
+	m.wanted.keepOnly(&needed)
+	m.dirty = m.dirty || m.wanted != before
+}
+
+// Due returns by when [Machine.Step] must be called, even without input.
+func (m *Machine) Due() int64 { return m.due }
+
+// stepShares sets out.Shares. It sets out.Flush if a sector opens or the shares change in size.
+func (m *Machine) stepShares(now int64, out *Output) {
+	next := &Shares{states: m.shares.states, rounds: m.shares.rounds}
+	dividedAmong := m.terms.Owners
+	m.terms.Owners, next.count, next.pause = m.divide()
+	if dividedAmong != 0 && dividedAmong != m.terms.Owners {
+		out.Flush = true
+	}
+
+	var facts sectorSets
+	switch {
+	case m.phase != Candidate || next.count == 1:
+	case next.pause != NotPaused: // a lasting pause thus costs one round, and not one for each sector
+		facts.needed = allSectors()
+	default:
+		facts.needed = m.wanted
+	}
+	for _, p := range m.members {
+		facts.peerClosed.addAll(&p.received.Terms.Closed)
+		if p.received.Terms != (Terms{}) {
+			next.peers = append(next.peers, p.id)
+		}
+	}
+
+	for { // twice if a round starts, because it may have nobody to wait for
+		next.rounds = m.openRounds(now, next.rounds)
+		closing, opened := m.moveSectors(next, facts)
+		out.Flush = out.Flush || opened
+		if closing == (Sectors{}) {
+			break
+		}
+		m.terms.Round++
+		m.facts.awaited.addAll(&closing)
+		next.rounds = append(next.rounds, round{number: m.terms.Round, began: now, sectors: new(closing)})
+	}
+
+	if !next.equal(m.shares) {
+		next.changed = make(chan struct{})
+		m.shares, out.Shares = next, next
+	}
+}
+
+// divide returns the fingerprint of the owners among which this node would divide a key, or 0 if it takes no shares. It
+// also returns the results of [Shares.Count] and [Shares.Pause].
+func (m *Machine) divide() (owners uint64, count int64, pause Pause) {
+	if m.phase != Candidate {
+		return 0, 0, PauseMembership
+	}
+	count, pause = int64(len(m.view.owners)), m.declined
+	if count > maxSharers {
+		pause = PauseClusterSize
+	}
+	if pause == NotPaused {
+		owners = fingerprint(m.view.owners)
+	}
+
+	anyPeer := func(f func(t *Terms) bool) bool {
+		return slices.ContainsFunc(m.members, func(p *member) bool { return p.isCandidate() && f(&p.received.Terms) })
+	}
+	disagree := anyPeer(func(t *Terms) bool { return t.Owners != owners })
+	switch {
+	case owners == 0 && !disagree:
+		return 0, 1, pause
+	case m.view.own != Local:
+		return owners, 0, cmp.Or(pause, PauseMembership)
+	case disagree && anyPeer(func(t *Terms) bool { return t.Owners == 0 }):
+		return owners, 0, cmp.Or(pause, PausePeer)
+	case disagree:
+		return owners, 0, cmp.Or(pause, PauseMembership)
+	case count > 1 && (m.terms.Slow || anyPeer(func(t *Terms) bool { return t.Slow })):
+		return owners, count, PauseSlowLink
+	}
+	return owners, count, NotPaused
+}
+
+// moveSectors applies [SectorState.next] to the sectors of s. It returns those that begin Closing, and whether this
+// node has opened any.
+func (m *Machine) moveSectors(s *Shares, facts sectorSets) (closing Sectors, opened bool) {
+	for _, r := range s.rounds {
+		facts.awaited.addAll(r.sectors)
+	}
+	for i := range facts.changedFrom(&m.facts) {
+		from := s.states[i]
+		to := from.next(facts.of(i))
+		s.states[i] = to
+		switch {
+		case from < Closing && to >= Closing:
+			m.terms.Closed.add(i)
+			closing.add(i)
+		case from >= Closing && to < Closing:
+			m.terms.Closed.remove(i)
+			opened = true
+		}
+	}
+	m.facts = facts
+	return closing, opened
+}
+
+// openRounds returns copies of the rounds that still wait for a peer, and sets m.due.
+func (m *Machine) openRounds(now int64, rounds []round) (open []round) {
+	m.due = math.MaxInt64
+	for _, r := range rounds {
+		r.awaited = nil
+		for _, p := range m.members {
+			if !p.owesEcho(r.number) {
+				continue
+			}
+			giveUpAt := min(max(r.began, p.heardAt)+m.patience.Silent, r.began+m.patience.Slow)
+			if now >= giveUpAt {
+				p.skippedIn = r.number
+				continue
+			}
+			r.awaited = append(r.awaited, p.id)
+			m.due = min(m.due, giveUpAt)
+		}
+		if len(r.awaited) > 0 {
+			open = append(open, r)
+		}
+	}
+	return open
+}
+
+// owesEcho reports whether p may have shares that a round has not collected, and is not being skipped. A peer that has
+// not ceded may not know of this node yet, so its lack of terms says nothing.
+func (p *member) owesEcho(round uint64) bool {
+	t := &p.received.Terms
+	takesShares := p.isCandidate() && (t.Owners != 0 || !p.ceded())
+	return takesShares && p.skippedIn <= t.Echo && t.Echo < round
+}
+
+// termsFor returns the terms of a notice to p. They are zero unless one of the two takes shares.
+func (m *Machine) termsFor(p *member) (t Terms) {
+	if m.phase == Candidate && p.isCandidate() && (m.terms.Owners != 0 || p.received.Terms.Owners != 0) {
+		t = m.terms
+		t.Echo = p.received.Terms.Round
+	}
+	return t
+}
+
+// fingerprint returns a nonzero hash of a set of nodes.
+func fingerprint(ids []uint64) (sum uint64) {
+	for _, id := range ids {
+		sum += rank(id, 0)
+	}
+	return sum | 1
+}
