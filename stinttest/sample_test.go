@@ -52,6 +52,9 @@ func TestSampledMistakeFailsNoTest(t *testing.T) {
 				r := httptest.NewRequest("GET", "/", nil)
 				r.RemoteAddr = "10.0.0.9:1"
 				send := func(trusting bool) { h.ServeHTTP(httptest.NewRecorder(), framework.Attach(r, trusting)) }
+				if strings.HasSuffix(name, "engine") { // only a request with this header is checked
+					r.Header.Set("X-Forwarded-For", "203.0.113.1")
+				}
 				for range c.correct {
 					send(false)
 				}
