@@ -2,6 +2,7 @@ package httplimit
 
 import (
 	"net/http"
+	"net/netip"
 
 	"github.com/stint-go/stint/internal/route"
 )
@@ -12,7 +13,8 @@ const requestMethodField = "Access-Control-Request-Method"
 // it may be served with another method.
 //
 // Browsers send preflights without credentials. Under a rule whose key a preflight lacks, the preflights of each
-// client address have a budget of their own. To exempt them instead, call IsPreflight in [Options.Skip].
+// client address have a budget of their own. A rule of the same Options that counts by address finds that client,
+// or else internal addresses count as proxies. To exempt them instead, call IsPreflight in [Options.Skip].
 // Any client can send one, so the handler must then do no work for it.
 func IsPreflight(r *http.Request) bool {
 	return r.Method == http.MethodOptions && r.Header.Get("Origin") != "" && r.Header.Get(requestMethodField) != "" &&
@@ -34,10 +36,23 @@ func isPreflight(src Source) bool {
 // preflightKey replaces the empty key for a preflight, or the browsers of all callers would share one budget.
 // A preflight cannot pass uncounted, because a handler that is registered without a method does its work for one.
 //
-// The rule does not know the proxies, so internal addresses count as such. No header's value has a line
-// break, so a caller cannot name another's key.
-func preflightKey(src Source, empty string) string {
-	client := hostAddress(unforged(src, src.RemoteAddr()))
+// No header's value has a line break, so a caller cannot name another's key.
+func (a *Admission) preflightKey(empty string) string {
+	client := a.preflightClient()
 	network, _ := client.Prefix(min(client.BitLen(), 64)) // zero without an address
 	return "preflight " + network.String() + "\n" + empty
+}
+
+// preflightClient asks the rules that count by address for the client. If none finds one behind a proxy, internal
+// addresses count as proxies.
+func (a *Admission) preflightClient() netip.Addr {
+	remote := parseRemoteAddr(a.src.RemoteAddr())
+	for i := range a.m.rules {
+		if rule := &a.m.rules[i]; rule.Key.client != nil {
+			if client := rule.Key.client(a, rule.check); client.IsValid() && client != remote {
+				return client
+			}
+		}
+	}
+	return hostAddress(unforged(a.src, a.src.RemoteAddr()))
 }
