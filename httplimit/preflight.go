@@ -13,7 +13,7 @@ const requestMethodField = "Access-Control-Request-Method"
 // it may be served with another method.
 //
 // Browsers send preflights without credentials. Under a rule whose key a preflight lacks, the preflights of each
-// client address have a budget of their own. A rule of the same Options that counts by address finds that client,
+// client address have a budget of their own. A rule that counts the same route by address finds that client,
 // or else internal addresses count as proxies. To exempt them instead, call IsPreflight in [Options.Skip].
 // Any client can send one, so the handler must then do no work for it.
 func IsPreflight(r *http.Request) bool {
@@ -43,15 +43,17 @@ func (a *Admission) preflightKey(empty string) string {
 	return "preflight " + network.String() + "\n" + empty
 }
 
-// preflightClient asks the rules that count by address for the client. If none finds one behind a proxy, internal
-// addresses count as proxies.
+// preflightClient returns the client that an enforcing rule of this route finds behind a proxy. Another rule may believe a
+// header that nobody checks here. If none finds a public address, internal addresses count as proxies.
 func (a *Admission) preflightClient() netip.Addr {
 	remote := parseRemoteAddr(a.src.RemoteAddr())
 	for i := range a.m.rules {
-		if rule := &a.m.rules[i]; rule.Key.client != nil {
-			if client := rule.Key.client(a, rule.check); client.IsValid() && client != remote {
-				return client
-			}
+		rule := &a.m.rules[i]
+		if rule.Key.client == nil || rule.DryRun || rule.routes != nil && !a.matches(rule, a.route()) {
+			continue
+		}
+		if client := rule.Key.client(a, rule.check); client.IsValid() && client != remote && !internal.trusts(client) {
+			return client
 		}
 	}
 	return hostAddress(unforged(a.src, a.src.RemoteAddr()))
