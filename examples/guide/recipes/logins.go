@@ -56,6 +56,13 @@ func newLogin(node *stint.Node, proxies httplimit.AddressOptions, db *sql.DB) (l
 
 func normalize(email string) string { return strings.ToLower(strings.TrimSpace(email)) }
 
+// sharedAttempt returns the attempt of a caller at a service that has one password.
+func sharedAttempt(address func(*http.Request) netip.Addr, r *http.Request, password string) authlimit.Attempt {
+	client := address(r).String()
+	attempt := authlimit.Attempt{Address: client, Name: client, Secret: password}
+	return attempt
+}
+
 // unlockAfterReset ends the lockout of a user whose reset token was valid.
 func unlockAfterReset(passwords *authlimit.Guard, address func(*http.Request) netip.Addr, r *http.Request, email string) {
 	attempt := authlimit.Attempt{Address: address(r).String(), Name: normalize(email)}
