@@ -133,6 +133,9 @@ func (k *keyReader) form() keyform.Form {
 		}
 		forms = append(forms, keyform.Join(keyform.Quotes, parts...))
 	}
+	if k.use.onlyAddress() {
+		return forms[0].WithKind(keyform.Address)
+	}
 	return keyform.Any(forms...)
 }
 

@@ -3,6 +3,7 @@ package daemon
 import (
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -11,7 +12,10 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/text/redact"
 	"github.com/stint-go/stint/rules"
+	"github.com/stint-go/stint/stinttest"
 )
 
 func TestBanListOptions(t *testing.T) {
@@ -82,4 +86,37 @@ func TestBanUnderADryRoute(t *testing.T) {
 	if status, _ := forward(h, "GET /", "X-Key: acme"); status != 200 {
 		t.Errorf("forward auth: got status %d, want 200", status)
 	}
+}
+
+func TestListedBanIsLiftedWithoutItsWholeKey(t *testing.T) {
+	start := strings.Repeat("x", 128)
+	for _, limit := range []string{"2/h", "200/h", "2/h ban=1h"} {
+		testkit.Bubble(t, func(t *testing.T) {
+			nodes, log := stinttest.Cluster(t, 2), slog.New(slog.DiscardHandler)
+			one, _ := ruledOn(t, nodes[0], "limits: {api: "+limit+"}", log)
+			two, _ := ruledOn(t, nodes[1], "limits: {api: "+limit+"}", log)
+			change := func(h http.Handler, operation, key, fields string, want ...string) {
+				t.Helper()
+				expectPost(t, h, operation, `{"limit":"api","key":"`+key+`"`+fields+"}", want...)
+				time.Sleep(time.Second)
+			}
+			change(one, "ban", start+"a", `,"for":600`, "status:200")
+			change(one, "ban", start+"b", `,"for":600`, "status:200")
+			change(two, "unban", start, "", "status:400", "2 banned keys")
+			change(two, "unban", start+"b", "", "status:200")
+			change(two, "reset", start, "", "status:400", "whole key")
+			change(two, "unban", start, "", "status:200")
+			change(one, "take", start+"a", "", "status:200")
+
+			change(one, "ban", start, `,"for":600`, "status:200") // a key of that length is itself
+			change(two, "reset", start, "", "status:200")
+		})
+	}
+}
+
+func TestUnbanOfADigestNamesTheBannedID(t *testing.T) {
+	h, _ := ruled(t, trustProxy+"caller: [secret X-Key, header X-User]\nlimits: {api: 9/h, other: 9/h}\nroutes: {default: api, /other: other}")
+	forward(h, "GET /other", "X-User: bob")
+	expectPost(t, h, "ban", `{"limit":"api","key":"bob","for":600}`, "status:200")
+	expectPost(t, h, "unban", `{"limit":"api","key":"`+redact.Digest("bob")+`"}`, "still banned as an ID")
 }

@@ -27,9 +27,16 @@ export function shows(selector, hasText) {
   return page.locator(selector, { hasText }).waitFor();
 }
 
-/** @param {string} name */
-export function press(name) {
-  return page.getByRole('button', { name, exact: true }).press('Enter');
+let lastPressed = '';
+
+/**
+ * Presses a button. The page ignores a quick repeat, so a deliberate one waits.
+ * @param {string} name
+ */
+export async function press(name) {
+  if (name === lastPressed) await sleep(600);
+  lastPressed = name;
+  await page.getByRole('button', { name, exact: true }).press('Enter');
 }
 
 /** @param {() => Promise<unknown>} condition */

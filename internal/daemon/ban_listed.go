@@ -1,0 +1,74 @@
+package daemon
+
+import (
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/stint-go/stint/gossip/update"
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/keyform"
+	"github.com/stint-go/stint/internal/text/redact"
+)
+
+// A ban reaches other nodes with only the start of a long key, or with a short digest of a hidden one. This file lets an
+// operator find and lift such a ban from the list, on a node that does not know the whole key.
+
+const needsWholeKey = "this node has only the start or a digest of this banned key: it can lift the ban, but any other change needs the whole key"
+
+func isPartial(b keyform.Ban) bool { return len(b.Key) == update.MaxLabel || redact.IsLabel(b.Key) }
+
+// bansOfUnknownKeys returns the bans of a limit that a list shows as name, unless the node can find a key for that name.
+func (d *Daemon) bansOfUnknownKeys(limit, name string) (found []keyform.Ban) {
+	if !redact.IsLabel(name) && len(name) != update.MaxLabel && !strings.ContainsRune(name, utf8.RuneError) {
+		return nil
+	}
+	l, defined := d.definedLimit(limit)
+	if !defined || d.node.Banned(name, l) || slices.ContainsFunc(d.keysShownAs(limit, name), func(key string) bool { return d.node.Banned(key, l) }) {
+		return nil
+	}
+	for _, b := range d.forms.Bans(math.MaxInt) {
+		inJSON := string([]rune(b.Key)) // which replaces each byte of a truncated character
+		if b.Limit == limit && isPartial(b) && (inJSON == name || d.listedKey(b.Key, limit, true) == name) {
+			found = append(found, b)
+		}
+	}
+	return found
+}
+
+// listedBanRow returns the row of such a ban. Its usage is unknown.
+func listedBanRow(n *naming, b keyform.Ban) *lookupRow {
+	row := &lookupRow{target: *n.key()}
+	row.Limit, row.Key, row.LimitRate = b.Limit, n.name, n.key().Base.WithName("").String()
+	row.Banned, row.RetryAfter, row.BanLeft = true, api.Seconds(b.For), api.Seconds(b.For)
+	row.Warn(needsWholeKey)
+	return row
+}
+
+// unbanListed lifts the one ban that a list shows as name.
+func (d *Daemon) unbanListed(w http.ResponseWriter, r *http.Request, name string, bans []keyform.Ban) error {
+	limit := bans[0].Limit
+	switch {
+	case len(bans) > 1:
+		return refuse(http.StatusBadRequest, "%d banned keys start with this text: give the whole key", len(bans))
+	case d.forms.InStore(limit):
+		return refuse(http.StatusBadRequest, "Redis has this ban under the whole key, which this node does not know: give that key, or use a node that has just denied it")
+	}
+	if err := d.forms.Lift(r.Context(), bans[0]); err != nil {
+		return err
+	}
+	listed := d.candidate(limit, keyform.Reading{Key: name}, d.forms.Uses(limit))
+	c := &change{naming: &naming{name: name, choice: choice{best: []candidate{listed}}}, ctx: r.Context(), target: &listed.Target}
+	d.warnOfReach(c, banChange)
+	d.audit(r, "unban", c)
+	return succeed(w, api.OKResponse{OK: true, Subject: c.Subject})
+}
+
+// bansIDOfDigest reports whether c names a digest, and its limit bans the text behind that as an ID. One ban can have made both.
+func (d *Daemon) bansIDOfDigest(c *change) bool {
+	return redact.IsDigest(c.name) && slices.ContainsFunc(d.forms.Bans(math.MaxInt), func(b keyform.Ban) bool {
+		return b.Limit == c.target.Base.Name && redact.Digest(b.Key) == c.name
+	})
+}

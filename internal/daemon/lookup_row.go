@@ -1,0 +1,167 @@
+package daemon
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/engine/sample"
+	"github.com/stint-go/stint/internal/keyform"
+	"github.com/stint-go/stint/internal/limitname"
+	"github.com/stint-go/stint/internal/text/redact"
+	"github.com/stint-go/stint/rules"
+)
+
+// A lookupRow is a row of the response, and what the verdict needs to know of it.
+type lookupRow struct {
+	api.KeyState
+	target    rules.Target
+	denies    requests
+	wait      float64 // seconds until the first of those passes, or +Inf
+	condition string  // a guard's note, if the row denies only some attempts
+	tierNote  string  // see [Daemon.tierNote]
+	ofTier    bool    // only tiers apply the limit
+	mention   bool    // the name is only one part of the key
+	anyCost   bool    // the program computes each request's cost
+}
+
+func (r *lookupRow) used() bool     { return r.Usage != nil && r.Used > 0 }
+func (r *lookupRow) hasState() bool { return !r.Common && (r.used() || r.Banned || r.Rate != "") }
+
+// blocksAll reports whether the limit allows no request of any caller that has no rate of its own.
+func (r *lookupRow) blocksAll() bool { return isBlocked(r.target.Base) && r.Rate == "" }
+
+// applies reports whether the limit decides any of the caller's requests.
+func (r *lookupRow) applies() bool { return r.Listed != api.ListedAllow && !r.Unapplied }
+
+// deniesCaller reports whether the row is certain to deny the caller. A limit that all callers share on some routes says
+// nothing about this one.
+func (r *lookupRow) deniesCaller() bool {
+	return !r.OK && !r.Conditional && r.Listed != api.ListedAllow && (!r.Common || r.denies.every)
+}
+
+// mayBeUsed reports whether the row shows that the caller exists, or could not be read in full.
+func (r *lookupRow) mayBeUsed() bool {
+	unknown := r.Usage == nil || r.Source == stint.SourceFallback
+	return r.hasState() || !r.Common && (unknown || r.WouldDeny || r.RecentlyDenied)
+}
+
+// where returns the rows that match, or nil.
+func where(rows []*lookupRow, match func(*lookupRow) bool) (found []*lookupRow) {
+	for _, r := range rows {
+		if match(r) {
+			found = append(found, r)
+		}
+	}
+	return found
+}
+
+// keyState reads the row of one key.
+func (d *Daemon) keyState(ctx context.Context, c *candidate) *lookupRow {
+	row := &lookupRow{target: c.Target}
+	row.KeyState = api.KeyState{PeekResponse: d.peekKey(ctx, &c.Target, 1), Key: d.shownKey(&c.Target), LimitRate: c.Base.WithName("").String()}
+	if len(row.Key) > sample.NameBytes {
+		row.Key = redact.Label(c.Key)
+	}
+	row.Limit, row.Secret = limitname.Of(c.Limit), c.Secret
+	d.describeTemporary(&c.Target, &row.PeekResponse)
+	row.condition = d.qualifyDenial(row.Limit, &row.PeekResponse)
+	row.BanLeft = d.banLeft(ctx, c.Target, &row.Decision)
+	// A peek can pass while requests keep failing: they cost more than it does, or the limit refills between bursts.
+	row.RecentlyDenied = row.OK && !c.DryRun && d.recentlyDenied(&c.Target)
+	if row.RecentlyDenied {
+		row.Warn("this node has recently denied the key under this limit")
+	}
+	if own, err := stint.ParseLimit(row.Rate); err == nil {
+		row.Rate = own.WithName("").String()
+	}
+	return row
+}
+
+// qualifyRow finds out which requests a row of n denies, and for how long.
+func (d *Daemon) qualifyRow(ctx context.Context, row *lookupRow, n *naming, files cases) {
+	ofRow := n.counts
+	if row.Common {
+		ofRow = func(t keyform.Take) bool { return t.Key == "" && t.Limit == row.Limit }
+	}
+	counted := files.counted(n, ofRow)
+	row.Unapplied, row.anyCost, row.ofTier = !counted.any() && !row.DryRun, !fromFile(n.uses), n.tiers() != nil
+
+	cheapest := int64(math.MaxInt64) // of the denied takes
+	denied := files.counted(n, func(t keyform.Take) bool {
+		if !ofRow(t) || row.OK && t.N <= row.MaxCost {
+			return false
+		}
+		cheapest = min(cheapest, t.N)
+		return true
+	})
+	if tooCostly := row.MaxCost > 0 && row.Source != stint.SourceFallback && denied.cases != nil; !row.OK || tooCostly {
+		row.denies, row.wait = denied, row.RetryAfter
+		if denied.cases != nil && cheapest > 1 && row.Usage != nil {
+			row.wait = d.peekAt(ctx, &row.target, cheapest).RetryAfter
+		}
+	}
+	if row.wait < 0 {
+		row.wait = math.Inf(1)
+		if row.Temporary {
+			row.wait = time.Until(row.RateUntil).Seconds()
+		}
+	}
+
+	if row.Banned && isUnrouted(n.uses) {
+		row.Warn(unroutedNote)
+	}
+	_, overridden := d.node.Override(n.key().Key, n.key().Counting(d.node))
+	if (row.Banned || overridden) && !row.Common && n.markIfNotAddress() {
+		row.Warn(notAddressNote)
+		if d.hides(n.key()) {
+			row.Key = d.shownKey(n.key())
+		}
+	}
+	row.tierNote, _ = d.tierNote(n)
+	if isRemoved(n.uses) && row.OK {
+		row.Warn(row.tierNote)
+	}
+}
+
+// warnOfTiers marks the denials that depend on more than the route. A ban is certain if every tier denies the caller.
+func warnOfTiers(rows []*lookupRow, files cases) {
+	inEveryTier := files.deniesAll(rows)
+	for _, r := range rows {
+		r.Conditional = r.condition != ""
+		if !r.OK && !(r.Banned && !r.Unapplied && inEveryTier) {
+			if !r.blocksAll() { // a healthy caller must not read as suspended
+				r.Warn(r.tierNote)
+			}
+			r.Conditional = r.Conditional || r.tierNote != "" || r.Unapplied || r.blocksAll() && !inEveryTier
+		}
+	}
+}
+
+// banLeft returns the seconds until the ban of t ends, or 0 if it has none. A peek of no events waits for
+// nothing else, unless the key is in debt.
+func (d *Daemon) banLeft(ctx context.Context, t rules.Target, dec *api.Decision) float64 {
+	if !dec.Banned && !dec.WouldDeny {
+		return 0
+	}
+	t.DryRun = false // a dry run's decision never reports a ban
+	if peek := d.peekAt(ctx, &t, 0); peek.Banned {
+		return max(peek.RetryAfter, 0)
+	}
+	return 0
+}
+
+// recentlyDenied reports whether this node has denied t in the last one to two minutes.
+func (d *Daemon) recentlyDenied(t *rules.Target) bool {
+	limit := limitname.Of(t.Counting(d.node))
+	if !slices.Contains(d.forms.Denied(limit), t.Key) {
+		return false
+	}
+	// That list has whole keys, but a quiet node keeps them for days. The top list expires.
+	shown := d.node.ShownKey(t.Key, t.Limit)
+	shown = shown[:min(len(shown), sample.NameBytes)]
+	return slices.ContainsFunc(d.node.TopDenied(math.MaxInt), func(k stint.DeniedKey) bool { return k.Limit == limit && k.Key == shown })
+}
