@@ -15,16 +15,16 @@ import (
 func (d *Daemon) sameCaller(n *naming) (others []*naming) {
 	for _, limit := range slices.Sorted(slices.Values(d.forms.Limits())) {
 		uses := d.forms.Uses(limit)
-		if limit == n.key().Base.Name || isRemoved(uses) {
+		if limit == n.key().Base.Name || isRemoved(uses) || d.forms.IsMemory(limit) {
 			continue
 		}
-		// Under a rules file, one stored key can stand for several sources.
-		name := n.name
-		if fromFile(uses) && fromFile(n.uses) && n.key().Secret {
+		// Under a rules file, a caller has one key, whichever header has named it. An organization is another thing.
+		name, bothByCaller := n.name, countsCaller(uses) && countsCaller(n.uses)
+		if bothByCaller && n.key().Secret {
 			name = n.key().Key
 		}
 		same := filter(d.candidates(limit, name, uses), func(c candidate) bool {
-			return c.Key == n.key().Key && (c.source == n.best[0].source || fromFile(uses) && fromFile(n.uses)) && (c.fit >= 0 || c.mayBeID)
+			return c.Key == n.key().Key && (c.source == n.best[0].source || bothByCaller) && (c.fit >= 0 || c.mayBeID)
 		})
 		if len(same) > 0 {
 			others = append(others, &naming{name: n.name, uses: uses, choice: choice{best: same}})
@@ -32,6 +32,8 @@ func (d *Daemon) sameCaller(n *naming) (others []*naming) {
 	}
 	return others
 }
+
+func countsCaller(uses []keyform.Use) bool { return fromFile(uses) && !countsNoCaller(uses) }
 
 // otherBans returns the other limits under which the key of n is banned.
 func (d *Daemon) otherBans(n *naming) (limits []string) {
@@ -48,7 +50,7 @@ func (d *Daemon) otherBans(n *naming) (limits []string) {
 func (d *Daemon) banAdvice(n *naming) string {
 	files := d.casesOf(n.name)
 	own := files.counted(n, n.counts)
-	if !own.any() && n.tiers() == nil { // other warnings say why no route applies it
+	if own.logins || !own.any() && n.tiers() == nil { // a guard is no route, and other warnings say why none applies a limit
 		return ""
 	}
 	var banned, stopped requests // the latter includes what the rules block
@@ -57,6 +59,7 @@ func (d *Daemon) banAdvice(n *naming) string {
 	for _, other := range d.sameCaller(n) {
 		t := other.key()
 		switch _, overridden := d.node.Override(t.Key, t.Limit); {
+		case other.uses[0].Guard:
 		case d.node.Banned(t.Key, t.Base):
 			banned.add(files.counted(other, other.counts))
 		case isBlocked(t.Limit) && !overridden:
@@ -76,7 +79,7 @@ func (d *Daemon) banAdvice(n *naming) string {
 	}
 	for _, tier := range tiers {
 		if files.scopeIn(tier, stopped).size < sizeOfAll {
-			m := miss{files.scopeIn(tier, banned).words, files.banRemedy(tier, stopped, usable, fromFile(n.uses))}
+			m := miss{files.scopeIn(tier, banned).words, files.banRemedy(tier, stopped, usable, countsCaller(n.uses))}
 			if tiersOf[m] == nil {
 				misses = append(misses, m)
 			}

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -29,9 +28,9 @@ func (d *Daemon) bansOfUnknownKeys(limit, name string) (found []keyform.Ban) {
 	if !defined || d.node.Banned(name, l) || slices.ContainsFunc(d.keysShownAs(limit, name), func(key string) bool { return d.node.Banned(key, l) }) {
 		return nil
 	}
-	for _, b := range d.forms.Bans(math.MaxInt) {
-		inJSON := string([]rune(b.Key)) // which replaces each byte of a truncated character
-		if b.Limit == limit && isPartial(b) && (inJSON == name || d.listedKey(b.Key, limit, true) == name) {
+	for _, b := range d.forms.BansOf(limit) {
+		// JSON replaces each byte of a truncated character, as the conversion does.
+		if isPartial(b) && (string([]rune(b.Key)) == name || d.listedKey(b.Key, limit, true) == name) {
 			found = append(found, b)
 		}
 	}
@@ -68,7 +67,7 @@ func (d *Daemon) unbanListed(w http.ResponseWriter, r *http.Request, name string
 
 // bansIDOfDigest reports whether c names a digest, and its limit bans the text behind that as an ID. One ban can have made both.
 func (d *Daemon) bansIDOfDigest(c *change) bool {
-	return redact.IsDigest(c.name) && slices.ContainsFunc(d.forms.Bans(math.MaxInt), func(b keyform.Ban) bool {
-		return b.Limit == c.target.Base.Name && redact.Digest(b.Key) == c.name
+	return redact.IsDigest(c.name) && slices.ContainsFunc(d.forms.BansOf(c.target.Base.Name), func(b keyform.Ban) bool {
+		return !redact.IsDigest(b.Key) && redact.Digest(b.Key) == c.name
 	})
 }

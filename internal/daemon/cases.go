@@ -11,19 +11,28 @@ import (
 // rules file lists the cases that a request can be, and the limits of each. See [keyform.Rules].
 
 // cases has the cases of one caller under each rules file of the node.
-type cases map[keyform.Rules][]keyform.Case
+type cases struct {
+	byFile    map[keyform.Rules][]keyform.Case // only the files that have any
+	hasRoutes bool                             // a file or a rule in Go limits requests, so other limits are for a program's takes
+}
 
 func (d *Daemon) casesOf(name string) cases {
-	files := cases{}
+	files := cases{byFile: map[keyform.Rules][]keyform.Case{}}
 	for _, file := range d.forms.Files() {
-		files[file] = file.Cases(name, d.embedded)
+		if all := file.Cases(name, d.embedded); all != nil {
+			files.byFile[file] = all
+		}
 	}
+	isRule := func(use keyform.Use) bool { return use.Base == "" && !use.Guard && !use.Memory }
+	files.hasRoutes = len(files.byFile) > 0 || slices.ContainsFunc(d.forms.Limits(), func(limit string) bool {
+		return slices.ContainsFunc(d.forms.Uses(limit), isRule)
+	})
 	return files
 }
 
 // tiers returns the tiers that the caller can have, which is at least one, and the others. Without tiers, it has the tier "".
 func (files cases) tiers() (open, others []string) {
-	for _, all := range files {
+	for _, all := range files.byFile {
 		for _, c := range all {
 			if !c.Open {
 				others = appendNew(others, c.Tier)
@@ -43,22 +52,28 @@ type requests struct {
 	every  bool // as far as the node knows; a middleware may be mounted on only some routes
 	cases  []*keyform.Case
 	routes []string // of rules in Go
+	logins bool     // those whose secret a guard checks
 	takes  bool     // a program's own
 }
 
-func (r *requests) any() bool { return r.every || r.cases != nil || r.routes != nil || r.takes }
+func (r *requests) any() bool {
+	return r.every || r.cases != nil || r.routes != nil || r.logins || r.takes
+}
 
 func (r *requests) add(more requests) {
-	r.every, r.takes = r.every || more.every, r.takes || more.takes
+	r.every, r.logins, r.takes = r.every || more.every, r.logins || more.logins, r.takes || more.takes
 	r.cases, r.routes = append(r.cases, more.cases...), appendNew(r.routes, more.routes...)
 }
 
 // counted returns the requests that the limit of n counts. Of a file's cases, those count that have a matching take.
 // The callers at one address, or in one organization, can also have the tiers that are not open.
 func (files cases) counted(n *naming, match func(keyform.Take) bool) (r requests) {
-	r.every = len(n.uses) == 0
+	if len(n.uses) == 0 {
+		takes := files.hasRoutes || isBlocked(n.key().Base)
+		return requests{every: !takes, takes: takes}
+	}
 	for _, use := range n.uses {
-		all := files[use.Rules]
+		all := files.byFile[use.Rules]
 		for i, c := range all {
 			counts := func(t keyform.Take) bool {
 				return t.Base == use.Base && match(t) && (c.Open || use.NotByCaller || t.Key == keyform.SomeAddress && n.isAddress())
@@ -68,7 +83,7 @@ func (files cases) counted(n *naming, match func(keyform.Take) bool) (r requests
 			}
 		}
 		if !use.Removed && !use.DryRun {
-			r.add(requests{every: all == nil && use.Routes == nil, routes: use.Routes, takes: use.OnlyTakes})
+			r.add(requests{every: all == nil && use.Routes == nil && !use.Guard, routes: use.Routes, logins: use.Guard, takes: use.OnlyTakes})
 		}
 	}
 	return r
@@ -80,11 +95,13 @@ type scope struct {
 	size  int    // 0 for no request; only for comparison
 }
 
-// The sizes of scopes. One route has the size 2, and the default route stands for more than any list of routes.
+// The sizes of scopes. Each stands for more requests than any number of the ones before it.
 const (
 	sizeOfFew     = 1
+	sizeOfPath    = 2
+	sizeOfPrefix  = 1 << 10
 	sizeOfDefault = 1 << 20
-	sizeOfAll     = 1 << 21
+	sizeOfAll     = 1 << 30
 )
 
 // scopeIn returns what r covers of a tier's requests.
@@ -92,8 +109,8 @@ func (files cases) scopeIn(tier string, r requests) scope {
 	if r.every {
 		return scope{size: sizeOfAll}
 	}
-	routes := slices.Clone(r.routes)
-	for _, all := range files {
+	routes, wholeFiles := slices.Clone(r.routes), 0
+	for _, all := range files.byFile {
 		var covered, others []string
 		for i, c := range all {
 			switch {
@@ -106,19 +123,37 @@ func (files cases) scopeIn(tier string, r requests) scope {
 		}
 		switch {
 		case covered != nil && others == nil:
-			return scope{size: sizeOfAll}
+			wholeFiles++
 		case slices.Contains(covered, ""):
-			return scope{" on every route except " + enumerate(others, "and"), sizeOfDefault + len(covered)}
+			return scope{" on every route except " + enumerate(others, "and"), sizeOfDefault + sizeOf(covered)}
+		default:
+			routes = appendNew(routes, covered...)
 		}
-		routes = appendNew(routes, covered...)
 	}
 	switch {
+	case wholeFiles > 0 && wholeFiles == len(files.byFile):
+		return scope{size: sizeOfAll}
+	case wholeFiles > 0:
+		return scope{" on the routes of its rules file", sizeOfDefault}
 	case len(routes) > 0:
-		return scope{" on " + enumerate(routes, "and"), 2 * len(routes)}
+		return scope{" on " + enumerate(routes, "and"), sizeOf(routes)}
+	case r.logins:
+		return scope{" wherever its password or key is checked", sizeOfPrefix}
 	case r.takes:
 		return scope{" in a program's own takes", sizeOfFew}
 	}
 	return scope{}
+}
+
+func sizeOf(routes []string) (size int) {
+	for _, route := range routes {
+		if strings.HasSuffix(route, "/") || strings.HasSuffix(route, "...}") {
+			size += sizeOfPrefix
+		} else {
+			size += sizeOfPath
+		}
+	}
+	return size
 }
 
 // appendNew appends the items that all lacks.

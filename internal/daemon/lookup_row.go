@@ -24,7 +24,7 @@ type lookupRow struct {
 	condition string  // a guard's note, if the row denies only some attempts
 	tierNote  string  // see [Daemon.tierNote]
 	ofTier    bool    // only tiers apply the limit
-	mention   bool    // the name is only one part of the key
+	partOf    string  // the form of the key, if the name is only one of its parts
 	anyCost   bool    // the program computes each request's cost
 }
 

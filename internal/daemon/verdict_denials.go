@@ -70,8 +70,8 @@ func (files cases) denialsIn(tiers []string, r *lookupRow) (all []denial) {
 			continue
 		case r.condition != "":
 			s = scope{" in some cases", sizeOfFew}
-		case r.mention:
-			s = scope{s.words + " as " + cmp.Or(r.KeyText, r.Key), min(s.size, sizeOfDefault)}
+		case r.partOf != "":
+			s = scope{" for one combination of " + r.partOf, min(s.size, sizeOfPrefix)}
 		}
 		if i := slices.IndexFunc(all, func(d denial) bool { return d.scope == s }); i >= 0 {
 			all[i].tiers = append(all[i].tiers, tier)
@@ -86,7 +86,7 @@ func (files cases) denialsIn(tiers []string, r *lookupRow) (all []denial) {
 func (files cases) deniesAll(rows []*lookupRow) bool {
 	var denied requests
 	for _, r := range rows {
-		if r.applies() && r.condition == "" && !r.mention {
+		if r.applies() && r.condition == "" && r.partOf == "" {
 			denied.add(r.denies)
 		}
 	}
@@ -135,7 +135,7 @@ func (d *denial) cause() string {
 	case d.blocksAll() && d.ofTier:
 		return "that tier allows no requests"
 	case d.blocksAll():
-		return "the rules allow nobody there"
+		return limit + " allows nobody"
 	case blocked && d.Temporary:
 		return fmt.Sprintf("a temporary override allows %s no requests under %s%s", who, limit, until)
 	case blocked && d.target.Limit.Name != d.target.Base.Name:
