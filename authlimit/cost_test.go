@@ -59,8 +59,8 @@ func TestRequestsForARightPassword(t *testing.T) {
 				logins(f)
 				average := float64(f.totals().forwarded) / n
 				f.Logf("%.2f requests per login", average)
-				if average > 6 {
-					f.Errorf("a login makes %.2f requests to owners, want at most 6", average)
+				if average > 4 {
+					f.Errorf("a login makes %.2f requests to owners, want at most 4", average)
 				}
 			}, owner)
 		})
