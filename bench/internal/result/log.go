@@ -158,3 +158,11 @@ func save(path string, write func(io.Writer) error) error {
 	}
 	return os.Rename(f.Name(), path)
 }
+
+// failure returns an error with the causes of the failed rounds, or nil if there are none.
+func (l *Log) failure() error {
+	if len(l.errs) == 0 {
+		return nil
+	}
+	return fmt.Errorf("suite %s has failed scenarios:\n%s", l.Suite, strings.Join(l.errs, "\n"))
+}

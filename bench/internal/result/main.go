@@ -33,6 +33,7 @@ func Main[Plan any](quick, usual, full Plan, measure func(p Plan, progress io.Wr
 		} else {
 			errs = append(errs, log.Save(dir))
 		}
+		errs = append(errs, log.failure())
 	}
 	if err := errors.Join(errs...); err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", filepath.Base(os.Args[0]), err)
