@@ -3,6 +3,7 @@ package switching_test
 import (
 	"context"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"testing"
 	"time"
@@ -57,6 +58,24 @@ func xrateForKey(_ testing.TB, node *stint.Node, name string, burst int) allow {
 		return xrate.ForKey(visitors, key).Allow()
 	}
 	return allow
+}
+
+func TestXRateMiddlewareFindsClientsAndSendsHeaders(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		node, name, perSecond, burst := r.Standalone(), "visitors", rate.Limit(1), 2
+		limit := xrate.Limit(perSecond, burst).WithName(name)
+		limited, err := httplimit.New(node, httplimit.PerClient(limit, "10.0.0.0/8")) // your load balancer's networks
+		must(r, err)
+		for i, want := range []int{404, 404, 429, 404} {
+			req, w := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
+			req.RemoteAddr = "10.0.0.1:1"
+			req.Header.Set("X-Forwarded-For", []string{"203.0.113.1", "203.0.113.2"}[i/3])
+			limited(http.NotFoundHandler()).ServeHTTP(w, req)
+			if w.Code != want || w.Header().Get("RateLimit-Policy") != `"visitors";q=1;w=1;stint-burst=2` || (w.Header().Get("Retry-After") == "1") != (want == 429) {
+				r.Errorf("request %d: got %d with %v, want %d", i+1, w.Code, w.Header(), want)
+			}
+		}
+	})
 }
 
 func TestXRateRecipeReportsDenials(t *testing.T) {

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"math"
-	"strings"
 
 	"github.com/stint-go/stint/bench/internal/result"
 )
@@ -48,12 +47,11 @@ func withCommas(x float64) string {
 	return separateThousands(fmt.Sprintf("%.0f", x))
 }
 
-// takeHeadline says which limits make a network call, and gives the time of a take in process.
-func takeHeadline(rows result.Rows) string {
+// exampleHeadline gives the latency that the README's example adds, which the socket suite calls owner.
+func exampleHeadline(rows result.Rows) string {
 	s := summary{rows: rows}
-	take := func(scenario string) string { return rounded(s.value("inprocess", scenario, "stint-gossip", "time")) }
-	return s.ifComplete(fmt.Sprintf("A large limit's decision (shared mode) takes **about %s ns** [in process](bench/README.md#in-process) for a hot key, and %s ns among a million keys.\n",
-		take("hot/one"), take("uniform/one")))
+	return s.ifComplete(fmt.Sprintf("On three busy replicas, this limit adds **about %s µs** to a typical request, where a limit in Redis adds %s µs ([more figures](#performance)).\n",
+		s.socket("owner", "added-2000-p50"), s.socket("redis_rate", "added-2000-p50")))
 }
 
 // socketHeadline returns the table of what each limiter adds to three replicas.
@@ -68,11 +66,6 @@ func socketHeadline(rows result.Rows) string {
 	return s.ifComplete(text)
 }
 
-// timesAsMuch states a ratio to one decimal place, and omits a factor of 1.0.
-func timesAsMuch(ratio float64) string {
-	return strings.TrimPrefix(fmt.Sprintf("%.1f times as much", ratio), "1.0 times ")
-}
-
 // lossesHeadline lists where Stint does worse than redis_rate.
 func lossesHeadline(rows result.Rows) string {
 	s := summary{rows: rows}
@@ -80,11 +73,7 @@ func lossesHeadline(rows result.Rows) string {
 	bursts := fmt.Sprintf("- **[Parallel bursts](docs/modes.md#why-did-more-requests-pass-than-my-limit-allows) exceed a large limit.** "+
 		"Under a limit of 1,000 on three replicas, 50 connections typically got %s requests, and %s at worst.\n",
 		allowed("shared", "1000-allowed"), allowed("shared", "1000-most"))
-	three, ten := socketSizes[0].scenario, socketSizes[1].scenario
-	lowRatio := func(size, mode string) string { return timesAsMuch(s.value("socket", size, mode, "ratio-100-cpu")) }
-	cpu := fmt.Sprintf("- **At [low traffic](docs/reference/sizing.md#how-much-cpu-does-stint-need), Stint saves little CPU, or needs more.** "+
-		"At 100 requests a second, a large limit adds %s as redis_rate, a small limit %s, and strict mode %s.\n"+
-		"  Gossip costs more with each replica: on ten, a large limit adds %s.\n",
-		lowRatio(three, "shared"), lowRatio(three, "owner"), lowRatio(three, "strict"), lowRatio(ten, "shared"))
+	cpu := "- **At [low traffic](docs/reference/sizing.md#how-much-cpu-does-stint-need), Stint saves little CPU, or needs more.** " +
+		"Gossip has a cost even while nothing happens, which grows with each replica.\n"
 	return s.ifComplete(bursts + cpu)
 }
