@@ -9,6 +9,7 @@ import (
 // sector's state. It is safe for concurrent use.
 type Activity struct {
 	unflushed   [len(Sectors{})]atomic.Uint64 // a bit for each sector in which this node has taken a share
+	requested   [len(Sectors{})]atomic.Uint64 // a bit for each sector that a call waits for, until the engine steps
 	neededUntil [numSectors]atomic.Int64
 }
 
@@ -38,6 +39,32 @@ func (a *Activity) NeedsFlush(s *Shares) bool {
 		}
 	}
 	return false
+}
+
+// HasUnflushed reports whether this node has taken a share since its last flush.
+func (a *Activity) HasUnflushed() bool {
+	for i := range a.unflushed {
+		if a.unflushed[i].Load() != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// Request asks for the sector of a key to be closed.
+func (a *Activity) Request(hash uint64) {
+	sector := sectorOf(hash)
+	a.requested[sector/64].Or(1 << (sector % 64))
+}
+
+// TakeRequested returns the sectors that were requested since the last call.
+func (a *Activity) TakeRequested() (s Sectors) {
+	for i := range a.requested {
+		if a.requested[i].Load() != 0 {
+			s[i] = a.requested[i].Swap(0)
+		}
+	}
+	return s
 }
 
 // NeededUntil returns the node time until which the sector of a key should stay closed.

@@ -81,13 +81,14 @@ func (m *Machine) Heard(now int64, from uint64) {
 	}
 }
 
-// CloseSector closes the sector of a key that this node owns.
-func (m *Machine) CloseSector(hash uint64) {
-	m.dirty = m.dirty || !m.wanted.has(sectorOf(hash))
-	m.wanted.add(sectorOf(hash))
+// CloseSectors closes sectors that this node owns.
+func (m *Machine) CloseSectors(sectors Sectors) {
+	before := m.wanted
+	m.wanted.addAll(&sectors)
+	m.dirty = m.dirty || m.wanted != before
 }
 
-// KeepClosed opens the sectors of [Machine.CloseSector], except the given ones.
+// KeepClosed opens the sectors of [Machine.CloseSectors], except the given ones.
 func (m *Machine) KeepClosed(needed Sectors) {
 	before := m.wanted
 	m.wanted.keepOnly(&needed)

@@ -52,22 +52,24 @@ func (c *Coordinator) mayExecute(k *call, now int64) bool {
 		return k.req.Limit.Undivided() || shares.Count() == 1 || shares.State(k.keyHash) == ownership.Closed
 	case k.code == opTake, k.code == opWait, k.code == opHold, k.code == opCharge, k.req.Kind == op.Peek:
 		n = k.req.N
+	case k.req.Kind == op.Usage: // a read of an idle key must not keep other keys from their shares
+		n = 0
 	}
 	return c.mayDecide(k.shareKey(), now, n)
 }
 
-// closeSectors starts to close the sectors that keep calls from being executed. The engine must be locked.
+// closeSectors starts to close the sectors that keep calls from being executed.
+//
+// It leaves that to the sync loop. On a node that is short of CPU, each wait for the engine's lock can take a turn of the
+// run queue, and would hold up all later requests of the same peer.
 func (c *Coordinator) closeSectors(calls []call, now int64) status {
 	for i := range calls {
-		k := &calls[i]
-		if !c.owns(c.gate.View(), k) {
-			return statusNotMine
-		}
-		if !c.mayExecute(k, now) {
-			c.exec.Engine.CloseSector(k.keyHash)
+		if k := &calls[i]; !c.mayExecute(k, now) {
 			c.gate.Activity.NeededUntil(k.keyHash).Store(now + minClosed/2) // mayDecide extends that
+			c.exec.Engine.CloseSector(k.keyHash)
 		}
 	}
+	c.cfg.Wake()
 	return statusClosing
 }
 
@@ -113,7 +115,7 @@ func (c *Coordinator) roundTimeouts() (_ ownership.Patience, call time.Duration)
 	case !c.cfg.Adaptive:
 		slow, call = usual/2, usual
 	case c.shortWaits.Load():
-		slow, call = usual, usual*7/4
+		slow, call = usual*6/4, usual*7/4 // within the second for which its clients wait
 	}
 	return ownership.Patience{Silent: int64(min(usual, slow)), Slow: int64(slow)}, call
 }
