@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/keyform"
 )
 
@@ -14,6 +15,7 @@ import (
 type cases struct {
 	byFile    map[keyform.Rules][]keyform.Case // only the files that have any
 	hasRoutes bool                             // a file or a rule in Go limits requests, so other limits are for a program's takes
+	allowsAny bool                             // some limit is not blocked
 }
 
 func (d *Daemon) casesOf(name string) cases {
@@ -23,6 +25,7 @@ func (d *Daemon) casesOf(name string) cases {
 			files.byFile[file] = all
 		}
 	}
+	files.allowsAny = slices.ContainsFunc(d.listedLimits(), func(l stint.Limit) bool { return !isBlocked(l) })
 	isRule := func(use keyform.Use) bool { return use.Base == "" && !use.Guard && !use.Memory }
 	files.hasRoutes = len(files.byFile) > 0 || slices.ContainsFunc(d.forms.Limits(), func(limit string) bool {
 		return slices.ContainsFunc(d.forms.Uses(limit), isRule)
@@ -69,7 +72,7 @@ func (r *requests) add(more requests) {
 // The callers at one address, or in one organization, can also have the tiers that are not open.
 func (files cases) counted(n *naming, match func(keyform.Take) bool) (r requests) {
 	if len(n.uses) == 0 {
-		takes := files.hasRoutes || isBlocked(n.key().Base)
+		takes := files.hasRoutes || isBlocked(n.key().Base) && files.allowsAny
 		return requests{every: !takes, takes: takes}
 	}
 	for _, use := range n.uses {
