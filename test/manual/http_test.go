@@ -110,8 +110,11 @@ const crowdSize = 600
 
 // spendCrowd uses up the rate of each caller in the crowd, at even intervals, so that their refills do not coincide.
 func (p pool) spendCrowd(r *nodetest.Rig, node *stint.Node) {
+	// A ticker, because the time that the takes need would otherwise let the first of the crowd refill.
+	ticker := time.NewTicker(p.rate.Per / time.Duration(p.rate.Events*crowdSize))
+	defer ticker.Stop()
 	for i := range crowdSize {
-		time.Sleep(p.rate.Per / time.Duration(p.rate.Events*crowdSize))
+		<-ticker.C
 		if d := node.Limiter(p.rate).AllowN(fmt.Sprint("crowd", i), p.rate.Events); !d.OK {
 			r.Fatalf("got %+v, want the whole rate", d)
 		}
