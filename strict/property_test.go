@@ -84,8 +84,7 @@ func (a *agreement) step() {
 	for slices.ContainsFunc(m.holds, func(h *naiveHold) bool { return h.until <= m.now+ms && m.now+ms <= h.until+syncMillis }) {
 		ms += syncMillis
 	}
-	time.Sleep(time.Duration(ms) * time.Millisecond)
-	synctest.Wait()
+	synctest.Sleep(time.Duration(ms) * time.Millisecond)
 	m.advance(m.now + ms)
 	n := 1 + a.rand.Int64N(m.limit.Events*2/3)
 	switch a.rand.IntN(22) {

@@ -29,7 +29,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26" # the Go that builds releases; go.mod would select its oldest patch release
+          go-version: "1.27" # the Go that builds releases; go.mod would select its oldest patch release
           check-latest: true
           cache: false
       - run: make vulncheck

@@ -27,7 +27,7 @@ jobs:
       - id: go
         uses: actions/setup-go@v7
         with:
-          go-version: "1.26" # go.mod would select the oldest patch release
+          go-version: "1.27" # go.mod would select the oldest patch release
           check-latest: true
           cache: false
       - run: make vulncheck

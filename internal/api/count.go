@@ -28,7 +28,7 @@ func (c *Count) UnmarshalJSON(data []byte) error {
 	}
 	err := json.Unmarshal(data, (*int64)(c)) // for its error
 	if mistyped, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		mistyped.Field = "n" // since Go 1.27, package json adds no field to an unmarshaler's error
+		mistyped.Field = "n" // package json adds no field to an unmarshaler's error
 	}
 	return err
 }

@@ -12,16 +12,12 @@ import (
 // Unless the environment sets GOMAXPROCS, the bubble runs on one thread, which takes less CPU time
 // and varies less between runs.
 //
-// Under the race detector, it always runs on one thread. Go 1.26 gives all timers of a bubble
-// one race context, and the detector crashes if two threads fire timers at once. It still finds
-// races on one thread, because it tracks synchronization and not timing.
-//
 // The thread limit applies to the whole process. To keep it from affecting other tests, Bubble
-// panics if t or one of its ancestors is parallel, with or without the detector.
+// panics if t or one of its ancestors is parallel.
 func Bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	t.Setenv("STINT_TEST_BUBBLE", t.Name()) // only for its check against t.Parallel
-	if raceEnabled || os.Getenv("GOMAXPROCS") == "" {
+	if os.Getenv("GOMAXPROCS") == "" {
 		previous := runtime.GOMAXPROCS(1)
 		defer runtime.GOMAXPROCS(previous)
 	}

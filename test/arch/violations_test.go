@@ -109,7 +109,7 @@ func checkViolations(t *testing.T, got, want []string) {
 func TestDirectModules(t *testing.T) {
 	const mod = `module example.org/m
 
-go 1.26.0
+go 1.27.0
 
 require example.org/one v1.0.0
 

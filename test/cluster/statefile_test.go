@@ -194,8 +194,7 @@ func TestStateFileCannotBeWritten(t *testing.T) {
 		if err := os.RemoveAll(dir); err != nil {
 			r.Fatal(err)
 		}
-		time.Sleep(31 * time.Second)
-		synctest.Wait() // nothing is being logged now
+		synctest.Sleep(31 * time.Second) // nothing is being logged now
 		if got := strings.Count(log.String(), "state file write failed"); got != 1 {
 			r.Errorf("logged %d times, want once: %s", got, log)
 		}

@@ -90,8 +90,7 @@ func TestFreezeDuringAProbeDoesNotDelayRecovery(t *testing.T) {
 			})
 			defer b.c.Close(context.Background())
 
-			time.Sleep(breaker.ProbeInterval + freeze)
-			synctest.Wait()
+			synctest.Sleep(breaker.ProbeInterval + freeze)
 			if b.c.state().Open() {
 				t.Errorf("the circuit is still open after a freeze of %v", freeze)
 			}
