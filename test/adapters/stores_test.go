@@ -14,6 +14,7 @@ import (
 	xtime "golang.org/x/time/rate"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/stores"
@@ -55,6 +56,8 @@ func TestEchoStores(t *testing.T) {
 				versions[0] = append(versions[0], echo4WithStore(stores.NewEcho4(node, cfg)))
 				versions[1] = append(versions[1], echoWithStore(node, cfg.Name+" v5", cfg.Rate, cfg.Burst))
 			}
+			// Both stores must see the burst at one instant. While a response travels, the original would refill further.
+			r.Net.SetFaults(memnet.Faults{})
 			for range int(cfg.Rate) + 10 {
 				for i, servers := range versions {
 					if got, want := respond(servers[1]), respond(servers[0]); got != want {
@@ -62,6 +65,7 @@ func TestEchoStores(t *testing.T) {
 					}
 				}
 			}
+			r.Net.SetFaults(memnet.Faults{Delay: time.Millisecond})
 			r.Sync()
 			for _, load := range []float64{3, 0.8} {
 				var got, want [2]int
