@@ -1,10 +1,9 @@
 package replay
 
 import (
+	"encoding/json/v2"
 	"strings"
 	"time"
-
-	"github.com/segmentio/encoding/json"
 )
 
 // wrappers is a set of the things that programs put around a log line.
@@ -84,8 +83,11 @@ func (u *unwrapper) cutDocker(line string) (string, wrappers) {
 	if !strings.HasPrefix(line, `{"log":`) && !strings.Contains(line, `stream":`) {
 		return "", 0
 	}
-	var l struct{ Log, Stream string }
-	if json.Unmarshal([]byte(line), &l) != nil || l.Log == "" {
+	var l struct {
+		Log    string `json:"log,case:ignore"`
+		Stream string `json:"stream,case:ignore"`
+	}
+	if json.Unmarshal([]byte(line), &l, lenient) != nil || l.Log == "" {
 		return "", 0
 	}
 	partial := len(l.Log) >= dockerPart && !strings.HasSuffix(l.Log, "\n")
