@@ -1,8 +1,7 @@
 package api
 
 import (
-	"encoding/json"
-	"errors"
+	"encoding/json/v2"
 	"math/big"
 	"strconv"
 	"strings"
@@ -12,7 +11,7 @@ import (
 // 2.0 or 1e3, because many encoders write computed numbers that way.
 type Count int64
 
-// UnmarshalJSON decodes an integer exactly. Its error names the field n, the only one of this type.
+// UnmarshalJSON decodes an integer exactly.
 func (c *Count) UnmarshalJSON(data []byte) error {
 	text := string(data)
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -26,9 +25,5 @@ func (c *Count) UnmarshalJSON(data []byte) error {
 			return nil
 		}
 	}
-	err := json.Unmarshal(data, (*int64)(c)) // for its error
-	if mistyped, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		mistyped.Field = "n" // package json adds no field to an unmarshaler's error
-	}
-	return err
+	return json.Unmarshal(data, (*int64)(c)) // for its error
 }
