@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -30,37 +31,12 @@ func TestLeakyBucket(t *testing.T) {
 	run(t, h, []step{{"the queue is full", "POST", "/v1/take", ask, 429, `{"ok":false,"delay":null}`}})
 }
 
-// pipe listens on pipes, so that real connections have the time of a bubble.
-type pipe chan net.Conn
-
-func (p pipe) Accept() (net.Conn, error) {
-	if c, ok := <-p; ok {
-		return c, nil
-	}
-	return nil, net.ErrClosed
-}
-func (p pipe) Close() error   { close(p); return nil }
-func (p pipe) Addr() net.Addr { return &net.TCPAddr{} }
-
 // served is a daemon behind its server, in a bubble, and a client for it.
 func served(t *testing.T) (*Daemon, *http.Server, *http.Client) {
 	d, _ := alone(t)
-	server, listener := d.Server(), make(pipe)
-	done := make(chan error)
-	go func() { done <- server.Serve(listener) }()
-	client := &http.Client{Transport: &http.Transport{
-		DialContext: func(context.Context, string, string) (net.Conn, error) {
-			here, there := net.Pipe()
-			listener <- there
-			return here, nil
-		},
-	}}
-	t.Cleanup(func() {
-		client.CloseIdleConnections()
-		server.Close()
-		<-done
-	})
-	return d, server, client
+	server := httptest.NewTestServer(t, nil)
+	server.Config = d.Server()
+	return d, server.Config, server.Client()
 }
 
 // post makes one take and says what was answered, and when.
