@@ -33,7 +33,7 @@ func (c *collector) peers(ch chan<- prometheus.Metric, all []stint.Member) {
 	for _, state := range states {
 		ch <- gauge(peers, float64(number[state]), state)
 	}
-	ch <- gauge(peers, float64(inStep), "in_step") // overlaps alive; kept for compatibility
+	ch <- gauge(peers, float64(inStep), "in_step") // overlaps alive; the shipped alerts and dashboard read it
 	ch <- gauge(inSession, float64(inStep))
 	names := slices.Sorted(maps.Keys(living))
 	for _, name := range names[:min(len(names), c.opts.MaxPeers)] {

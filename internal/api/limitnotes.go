@@ -2,8 +2,7 @@ package api
 
 // LimitsHeader is a request and response header in the form of a URL query, with limit names as
 // its keys. In a request, the value [SecretKeys] declares that the limit's keys are secret. The
-// response gives the rate of each limit that the request named. It is a header because released
-// daemons reject unknown JSON fields.
+// response gives the rate of each limit that the request named.
 const LimitsHeader = "Stint-Limits"
 
 // SecretKeys is a value in a request's [LimitsHeader].
@@ -14,5 +13,4 @@ const SecretKeys = "secret"
 const NoBan = "no-ban"
 
 // DryRun accompanies [NoBan] if the request is a dry run, whose denial does not count as one.
-// Released daemons ignore it.
 const DryRun = "dry-run"

@@ -117,9 +117,6 @@ func (m *Machine) stepShares(now int64, out *Output) {
 	}
 	for _, p := range m.members {
 		facts.peerClosed.addAll(&p.received.Terms.Closed)
-		if p.received.Terms != (Terms{}) {
-			next.peers = append(next.peers, p.id)
-		}
 	}
 
 	for { // twice if a round starts, because it may have nobody to wait for

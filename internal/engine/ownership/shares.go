@@ -25,8 +25,7 @@ type Shares struct {
 	count   int64
 	pause   Pause
 	states  [numSectors]SectorState
-	rounds  []round  // that wait for an echo, oldest first
-	peers   []uint64 // that know of rounds
+	rounds  []round // that wait for an echo, oldest first
 	changed chan struct{}
 }
 
@@ -62,14 +61,10 @@ func (s *Shares) Collected(hash, caller uint64) int64 {
 	return 0
 }
 
-// KnowsRounds reports whether a peer has shown that it can wait for a round.
-func (s *Shares) KnowsRounds(peer uint64) bool { return slices.Contains(s.peers, peer) }
-
 // Changed returns a channel that is closed when a [Gate] replaces s.
 func (s *Shares) Changed() <-chan struct{} { return s.changed }
 
 func (s *Shares) equal(o *Shares) bool {
 	sameRound := func(a, b round) bool { return a.number == b.number && slices.Equal(a.awaited, b.awaited) }
-	return s.count == o.count && s.pause == o.pause && s.states == o.states &&
-		slices.Equal(s.peers, o.peers) && slices.EqualFunc(s.rounds, o.rounds, sameRound)
+	return s.count == o.count && s.pause == o.pause && s.states == o.states && slices.EqualFunc(s.rounds, o.rounds, sameRound)
 }

@@ -105,7 +105,7 @@ func (f *Forwarder) Call(ctx context.Context, to uint64, request, into []byte) (
 }
 
 // CallWaiting is [Forwarder.Call] for a request that the peer holds back until it can answer, for at most
-// Config.WaitTimeout. A peer that does not know such requests rejects it.
+// Config.WaitTimeout.
 func (f *Forwarder) CallWaiting(ctx context.Context, to uint64, request, into []byte) ([]byte, error) {
 	return f.call(ctx, lane{member: to, waits: true}, kindWaitingRequest, request, into)
 }
