@@ -1,9 +1,6 @@
 package ownership
 
-import (
-	"math/bits"
-	"sync/atomic"
-)
+import "sync/atomic"
 
 // Activity records what takes have done in each sector, without a lock. It saves flushes and rounds, and is no part of a
 // sector's state. It is safe for concurrent use.
@@ -31,11 +28,10 @@ func (a *Activity) Flushing() {
 
 // NeedsFlush reports whether this node has an unflushed share in a sector that is not open in s.
 func (a *Activity) NeedsFlush(s *Shares) bool {
+	f := &s.facts
 	for i := range a.unflushed {
-		for word := a.unflushed[i].Load(); word != 0; word &= word - 1 {
-			if s.states[i*64+bits.TrailingZeros64(word)] != Open {
-				return true
-			}
+		if a.unflushed[i].Load()&(f.needed[i]|f.awaited[i]|f.peerClosed[i]) != 0 {
+			return true
 		}
 	}
 	return false

@@ -2,13 +2,11 @@ package ownership
 
 import (
 	"cmp"
-	"iter"
 	"math"
-	"math/bits"
 	"slices"
 )
 
-// This file is the part of a Machine that closes and opens sectors. It gathers the facts for [SectorState.next].
+// This file is the part of a Machine that closes and opens sectors. It gathers the facts for [sectorFacts.state].
 //
 // A node closes sectors in a round. It lists them in a notice with a new round number. Each peer stops taking shares
 // there, flushes those that it has taken, and echoes the number in a notice that follows its log.
@@ -25,34 +23,12 @@ type Patience struct {
 
 // sharing is a Machine's state about shares.
 type sharing struct {
-	shares   *Shares    // the latest output
-	terms    Terms      // as announced, without Echo
-	wanted   Sectors    // that keys of this node need closed
-	facts    sectorSets // behind the states of shares
+	shares   *Shares // the latest output
+	terms    Terms   // as announced, without Echo
+	wanted   Sectors // that keys of this node need closed
 	patience Patience
 	declined Pause // why this node takes no shares, if it takes none
 	due      int64 // when a round's patience can end next
-}
-
-// sectorSets has the [sectorFacts] of all sectors.
-type sectorSets struct{ needed, awaited, peerClosed Sectors }
-
-func (s *sectorSets) of(sector int) sectorFacts {
-	return sectorFacts{needed: s.needed.has(sector), awaited: s.awaited.has(sector), peerClosed: s.peerClosed.has(sector)}
-}
-
-// changedFrom yields the sectors whose facts differ from old. The others keep their state.
-func (s *sectorSets) changedFrom(old *sectorSets) iter.Seq[int] {
-	return func(yield func(int) bool) {
-		for i := range s.needed {
-			word := (s.needed[i] ^ old.needed[i]) | (s.awaited[i] ^ old.awaited[i]) | (s.peerClosed[i] ^ old.peerClosed[i])
-			for ; word != 0; word &= word - 1 {
-				if !yield(i*64 + bits.TrailingZeros64(word)) {
-					return
-				}
-			}
-		}
-	}
 }
 
 func newSharing() sharing {
@@ -100,35 +76,25 @@ func (m *Machine) Due() int64 { return m.due }
 
 // stepShares sets out.Shares. It sets out.Flush if a sector opens or the shares change in size.
 func (m *Machine) stepShares(now int64, out *Output) {
-	next := &Shares{states: m.shares.states, rounds: m.shares.rounds}
+	next := new(Shares)
 	dividedAmong := m.terms.Owners
 	m.terms.Owners, next.count, next.pause = m.divide()
 	if dividedAmong != 0 && dividedAmong != m.terms.Owners {
 		out.Flush = true
 	}
 
-	var facts sectorSets
 	switch {
 	case m.phase != Candidate || next.count == 1:
 	case next.pause != NotPaused: // a lasting pause thus costs one round, and not one for each sector
-		facts.needed = allSectors()
+		next.facts.needed = allSectors()
 	default:
-		facts.needed = m.wanted
+		next.facts.needed = m.wanted
 	}
 	for _, p := range m.members {
-		facts.peerClosed.addAll(&p.received.Terms.Closed)
+		next.facts.peerClosed.addAll(&p.received.Terms.Closed)
 	}
-
-	for { // twice if a round starts, because it may have nobody to wait for
-		next.rounds = m.openRounds(now, next.rounds)
-		closing, opened := m.moveSectors(next, facts)
-		out.Flush = out.Flush || opened
-		if closing == (Sectors{}) {
-			break
-		}
-		m.terms.Round++
-		m.facts.awaited.addAll(&closing)
-		next.rounds = append(next.rounds, round{number: m.terms.Round, began: now, sectors: new(closing)})
+	if opened := m.closeSectors(now, next); opened {
+		out.Flush = true // peers must get all that the owner has allowed before they take shares again
 	}
 
 	if !next.equal(m.shares) {
@@ -170,27 +136,22 @@ func (m *Machine) divide() (owners uint64, count int64, pause Pause) {
 	return owners, count, NotPaused
 }
 
-// moveSectors applies [SectorState.next] to the sectors of s. It returns those that begin Closing, and whether this
-// node has opened any.
-func (m *Machine) moveSectors(s *Shares, facts sectorSets) (closing Sectors, opened bool) {
+// closeSectors starts a round for the needed sectors of s that are not closed yet, and sets its rounds and awaited sectors.
+// A sector stays closed for as long as it is needed or awaited. The result reports whether any has opened.
+func (m *Machine) closeSectors(now int64, s *Shares) (opened bool) {
+	before, rounds := m.terms.Closed, m.shares.rounds
+	if closing := s.facts.needed.without(&before); closing != (Sectors{}) {
+		m.terms.Round++
+		rounds = append(slices.Clip(rounds), round{number: m.terms.Round, began: now, sectors: new(closing)})
+	}
+	s.rounds = m.openRounds(now, rounds)
 	for _, r := range s.rounds {
-		facts.awaited.addAll(r.sectors)
+		s.facts.awaited.addAll(r.sectors)
 	}
-	for i := range facts.changedFrom(&m.facts) {
-		from := s.states[i]
-		to := from.next(facts.of(i))
-		s.states[i] = to
-		switch {
-		case from < Closing && to >= Closing:
-			m.terms.Closed.add(i)
-			closing.add(i)
-		case from >= Closing && to < Closing:
-			m.terms.Closed.remove(i)
-			opened = true
-		}
-	}
-	m.facts = facts
-	return closing, opened
+
+	m.terms.Closed = s.facts.needed
+	m.terms.Closed.addAll(&s.facts.awaited)
+	return before.without(&m.terms.Closed) != Sectors{}
 }
 
 // openRounds returns copies of the rounds that still wait for a peer, and sets m.due.

@@ -2,8 +2,8 @@ package ownership
 
 import "math"
 
-// This file has the state of one sector, and its transitions. "Shares" in internal/engine/mode/owner/README.md has the
-// same table, and the proof of the invariant: after any allowed take, a key's usage on all nodes is within its limit.
+// This file has the rule for the state of a sector. "Shares" in internal/engine/mode/owner/README.md lists the
+// transitions, and has the proof of the invariant: after any allowed take, a key's usage on all nodes is within its limit.
 
 // A SectorState says who may allow the events of a sector's keys, as one node knows it.
 type SectorState uint8
@@ -19,24 +19,21 @@ const (
 	Closed
 )
 
-// sectorFacts is what a node knows about one sector in a step.
+// sectorFacts is what a node knows about its sectors after a step.
 type sectorFacts struct {
-	needed     bool // a key of this node needs more than shares, or shares are paused
-	awaited    bool // the round that has closed the sector still waits for an echo
-	peerClosed bool // a peer's latest notice closes it
+	needed     Sectors // a key of this node needs more than shares, or shares are paused
+	awaited    Sectors // the round that has closed the sector still waits for an echo
+	peerClosed Sectors // a peer's latest notice closes it
 }
 
-// next returns the state that follows s. The caller must start a round when a sector begins Closing, and flush when it
-// leaves Closed, so that peers take shares again only once they have all that the owner has allowed.
-func (s SectorState) next(f sectorFacts) SectorState {
+// state returns the state of a sector. It relies on [Machine.closeSectors] to start a round for each one that becomes needed.
+func (f *sectorFacts) state(sector int) SectorState {
 	switch {
-	case s == Closing && f.awaited:
+	case f.awaited.has(sector):
 		return Closing
-	case f.needed && s >= Closing:
+	case f.needed.has(sector):
 		return Closed
-	case f.needed:
-		return Closing
-	case f.peerClosed:
+	case f.peerClosed.has(sector):
 		return Stopped
 	}
 	return Open
@@ -53,7 +50,12 @@ func (s *Sectors) has(sector int) bool { return s[sector/64]&(1<<(sector%64)) !=
 
 func (s *Sectors) add(sector int) { s[sector/64] |= 1 << (sector % 64) }
 
-func (s *Sectors) remove(sector int) { s[sector/64] &^= 1 << (sector % 64) }
+func (s Sectors) without(other *Sectors) Sectors {
+	for i := range s {
+		s[i] &^= other[i]
+	}
+	return s
+}
 
 func (s *Sectors) addAll(other *Sectors) {
 	for i := range s {

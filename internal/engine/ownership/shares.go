@@ -24,7 +24,7 @@ const MaxLag = 200_000_000
 type Shares struct {
 	count   int64
 	pause   Pause
-	states  [numSectors]SectorState
+	facts   sectorFacts
 	rounds  []round // that wait for an echo, oldest first
 	changed chan struct{}
 }
@@ -45,7 +45,7 @@ func (s *Shares) Count() int64 { return s.count }
 func (s *Shares) Pause() Pause { return s.pause }
 
 // State returns the state of a key's sector.
-func (s *Shares) State(hash uint64) SectorState { return s.states[sectorOf(hash)] }
+func (s *Shares) State(hash uint64) SectorState { return s.facts.state(sectorOf(hash)) }
 
 // Collected returns how many shares of a key its owner can give to the node caller while the sector is [Closing]. Those are
 // its own, and those of the peers that have echoed.
@@ -66,5 +66,5 @@ func (s *Shares) Changed() <-chan struct{} { return s.changed }
 
 func (s *Shares) equal(o *Shares) bool {
 	sameRound := func(a, b round) bool { return a.number == b.number && slices.Equal(a.awaited, b.awaited) }
-	return s.count == o.count && s.pause == o.pause && s.states == o.states && slices.EqualFunc(s.rounds, o.rounds, sameRound)
+	return s.count == o.count && s.pause == o.pause && s.facts == o.facts && slices.EqualFunc(s.rounds, o.rounds, sameRound)
 }
