@@ -41,7 +41,7 @@ func (l *Limiter) banIfExceeded(ctx context.Context, key string, n int64, d *Dec
 	}
 }
 
-// judgeDenial has the rule for automatic bans: only the key's own settled usage starts one, and only once the side that
+// judgeDenial has the rule for automatic bans: only the key's own takes and settled holds start one, and only once the side that
 // decides the key has confirmed it. peek repeats the request that d has denied.
 //
 // For example, ten valid logins arrive at once under 5/15m, and each holds one event. The sixth is denied, but the other

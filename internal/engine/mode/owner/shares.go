@@ -1,7 +1,7 @@
 package owner
 
 import (
-	"slices"
+	"math"
 
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/ownership"
@@ -132,6 +132,27 @@ func (c *Coordinator) applyInShare(k *call, from uint64, now int64) (s status, d
 	return s, true
 }
 
+// anyUsage is the result of maxUsedBefore for a call that needs no share.
+const anyUsage = math.MaxInt64
+
+// maxUsedBefore returns the most that a key may have used for its owner to execute the last of calls without a round.
+//
+// A take that comes along with one that needs the owner uses the owner's share, as a hold does. Otherwise a limit without
+// shares would make every caller of a second limit close a sector.
+func (c *Coordinator) maxUsedBefore(calls []call, from uint64, now int64) int64 {
+	k := &calls[len(calls)-1]
+	if c.mayExecute(k, now) {
+		return anyUsage
+	}
+	left := c.allowance(k.shareKey(), opHold, from, now)
+	for i := 0; i < len(calls) && left >= 0; i++ {
+		if calls[i].req.Limit == k.req.Limit && calls[i].req.Hash == k.req.Hash {
+			left -= calls[i].req.N
+		}
+	}
+	return left
+}
+
 // takeShares decides the takes of a TakeAll, all or none, if each is within this node's allowance.
 func (c *Coordinator) takeShares(calls []call, items []op.Item, now int64) (decided bool) {
 	asks, maxUsed := make([]table.Ask, 0, stackCalls), make([]int64, 0, stackCalls)
@@ -154,25 +175,4 @@ func (c *Coordinator) takeShares(calls []call, items []op.Item, now int64) (deci
 		}
 	}
 	return decided
-}
-
-// beyondShares moves the takes of a TakeAll that need their owner to the front, in order, and returns their number. The
-// others stay out of the requests, which would close their sectors. The takes of one limit and key stay together.
-func (c *Coordinator) beyondShares(calls []call, items []op.Item, now int64) (n int) {
-	beyond := make([]shareKey, 0, stackCalls)
-	for i := range calls {
-		if k := &calls[i]; !c.fitsShare(k, c.exec.Self, now, items[k.index].Total) {
-			beyond = append(beyond, k.shareKey())
-		}
-	}
-	if len(beyond) == len(calls) {
-		return len(calls)
-	}
-	for i := range calls {
-		if slices.Contains(beyond, calls[i].shareKey()) {
-			moveTo(calls, n, i)
-			n++
-		}
-	}
-	return n
 }
