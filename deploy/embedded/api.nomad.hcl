@@ -7,6 +7,7 @@
 # If your service is already deployed, those commands would replace its job and the other items of its variable.
 # Add stint_keys to those items. To your job, add only the port gossip, the service api-peers, the STINT_ variables,
 # the template, the canary and the deadlines, shutdown_delay and kill_timeout.
+# If your program reads TRUSTED_PROXIES, set it to the networks of your own proxies.
 
 variable "command" {
   description = "The path of the service's binary on the clients"
@@ -78,6 +79,10 @@ job "api" {
         # For examples/guide
         ADDR          = ":${NOMAD_PORT_http}"
         INTERNAL_ADDR = ":${NOMAD_PORT_internal}"
+
+        # This job has no load balancer. Before you add one, replace none with its networks,
+        # such as 10.0.0.0/8, or all its clients share one budget. examples/guide names its proxies in its code instead.
+        TRUSTED_PROXIES = "none"
 
         # A restarted task keeps its allocation's ID, so its peers free what they kept for the crashed process.
         # Do not use the allocation's name or index, which a canary shares with a running allocation.

@@ -6,7 +6,8 @@
 //	for i in $(seq 30); do curl -s -o /dev/null -w '%{http_code} ' localhost:808$((1 + i % 2))/; done
 //
 // Without -gossip and -join, the STINT_ variables configure the node. The files in deploy/embedded
-// run it that way on Kubernetes and Nomad.
+// run it that way on Kubernetes and Nomad. If it gossips beyond loopback, set TRUSTED_PROXIES to your
+// load balancer's networks, such as 10.0.0.0/8, or to none if clients connect directly.
 package main
 
 import (
@@ -85,8 +86,10 @@ func run(ctx context.Context, addr, gossip, join string) error {
 // service returns the routes: a greeting limited to an average of ten requests per minute for each client,
 // a report with a daily quota for each customer, metrics, and probes.
 func service(node *stint.Node) (http.Handler, error) {
-	// This trusts no proxy. Behind a load balancer, pass its networks to PerClient too.
-	limit := httplimit.Must(node, httplimit.PerClient(stint.PerMinute(10).WithName("greetings")))
+	limit, err := httplimit.New(node, httplimit.PerClient(stint.PerMinute(10).WithName("greetings"), os.Getenv("TRUSTED_PROXIES")))
+	if err != nil {
+		return nil, fmt.Errorf("TRUSTED_PROXIES: %w", err)
+	}
 	quota := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: stint.PerDay(100).WithName("reports").WithAlgorithm(stint.SlidingLog),
 		Key:   httplimit.Header("X-Customer"), // set by a gateway that authenticates the caller

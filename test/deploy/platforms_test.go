@@ -157,7 +157,7 @@ func (s *sandbox) testAdvertisedName(t *testing.T) {
 	for _, port := range []string{"7946", "7947"} {
 		addr := testkit.FreeAddr(t)
 		cmd := s.command(t, s.service, "-http", addr)
-		cmd.Env = append(cmd.Env, "STINT_GOSSIP=:"+port, "STINT_ADVERTISE=fly-local-6pn", "STINT_JOIN=dns+api.internal:7946")
+		cmd.Env = append(cmd.Env, "STINT_GOSSIP=:"+port, "STINT_ADVERTISE=fly-local-6pn", "STINT_JOIN=dns+api.internal:7946", "TRUSTED_PROXIES=none")
 		log, want := start(t, cmd), fmt.Sprintf("gossip=[%s]:%s", hostIPv6, port)
 		new(caller).await(t, "http://"+addr+"/readyz", "", 200, "")
 		if !strings.Contains(read(t, log), want) {
