@@ -15,8 +15,9 @@ import (
 var unixSocket netip.Prefix
 
 // trustedProxies parses the proxies' networks. The client is the last address in X-Forwarded-For that is not in
-// them. A file without the field gets a warning, which an empty list prevents.
+// them. An empty list says that there are none; see [Set.requireProxies].
 func (p *parser) trustedProxies(e entry) {
+	p.set.statesProxies = true
 	for i, n := range p.items(e.value, e.field, `a list such as [10.0.0.0/8, "unix:"]`) {
 		if n.Value == setting.UnixSocket || isUnquotedSocket(n) {
 			p.set.trusted = append(p.set.trusted, unixSocket)
