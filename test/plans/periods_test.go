@@ -1,15 +1,18 @@
 package plans_test
 
 import (
-	"slices"
+	"net/http"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/plan"
+	"github.com/stint-go/stint/statuspage"
 )
 
-// The plans of "Give all plans the same period" in docs/reference/quotas.md.
+// The plans of "What if the new plan has another period?" in docs/reference/quotas.md.
 var twoPeriods = &product{limit: perMonth(500, 0).WithName("two-periods"), paid: stint.Limit{Events: 200, Calendar: stint.CalendarDay}}
 
 var allReplicas = []int{0, 1, 2}
@@ -27,67 +30,123 @@ func (s *service) visit(id string, on []int, plans ...stint.Limit) (allowed int6
 	return allowed
 }
 
-// A request from a stale session looks like the first one after a payment, so serving it must not renew the month.
+// A request from a stale session looks like the first one after a payment, so it can renew the key, but only once a day.
 func TestPeriodsInTurnGainNothing(t *testing.T) {
 	monthly, daily := twoPeriods.limit, twoPeriods.paid
 	inEachSetup(t, []*product{twoPeriods}, func(s *service) {
-		s.idleUntil(time.Now())
-		spent := []string{"same replica", "other replica", "new replicas"}
-		for _, id := range spent {
-			s.visit(id, allReplicas, monthly)
+		s.idleUntil(time.Now().Add(time.Hour))
+		got := map[string]int64{"month first": s.visit("month first", allReplicas, monthly)}
+		for round := range 4 {
+			got["alternating"] += s.visit("alternating", allReplicas, monthly, daily)
+			if s.gossip { // otherwise a replica that lacks the plan applies the monthly one, as the godoc of Rule.Rate says
+				got["month first"] += s.visit("month first", allReplicas, daily) + s.visit("month first", allReplicas, monthly)
+			}
+			got["slowly"] += s.visit("slowly", allReplicas, []stint.Limit{daily, monthly}[round%2])
+			s.idleUntil(time.Now().Add(2 * plan.LowerInterval))
+			s.deploy()
 		}
-		if got := s.visit("alternating", allReplicas, monthly, daily); got != 500 {
-			s.Errorf("alternating plans: %d allowed, want 500", got)
-		}
-
-		s.idleUntil(time.Now().Add(7 * day))
-		for _, id := range spent {
-			s.send(customer{product: twoPeriods, id: id}, daily, 0, request, 1)
-		}
-		s.Sync()
-		expectNothing := func(id string, on []int) {
-			if got := s.visit(id, on, monthly); got != 0 {
-				s.Errorf("%s, after one request on the daily plan: %d allowed, want 0", id, got)
+		for id, allowed := range got {
+			if allowed < daily.Events || allowed > monthly.Events+daily.Events {
+				s.Errorf("%s: %d allowed in a day, want 200 to 700", id, allowed)
 			}
 		}
-		expectNothing("same replica", []int{0})
-		expectNothing("other replica", []int{1})
-		s.deploy()
-		expectNothing("new replicas", allReplicas)
+	})
+}
+
+func TestStaleDailyPlanRenewsNoLargerMonth(t *testing.T) {
+	free := stint.Limit{Events: 100, Calendar: stint.CalendarDay}
+	p := &product{limit: free.WithName("daily-default"), paid: perMonth(10000, 0)}
+	inEachSetup(t, []*product{p}, func(s *service) {
+		s.idleUntil(time.Now().Add(time.Hour))
+		c := customer{product: p, id: "payer"}
+		for _, replica := range allReplicas {
+			s.send(c, p.paid, replica, request, 3000)
+		}
+		s.Sync()
+		s.send(c, free, 0, request, 1)
+		s.Sync()
+		if got := s.send(c, p.paid, 1, request, 1); got.denied || got.left > 999 {
+			s.Errorf("got %+v, want at most 999 left", got)
+		}
 	})
 }
 
 // A customer spends the month's quota, pays a week later, and then visits once a day. The service is deployed daily.
-// Only 200 a day is right. The other results are those that the manual warns of, so a cure must change that page too.
 func TestMoveToAShorterPeriod(t *testing.T) {
-	testkit.Long(t)
 	inEachSetup(t, []*product{twoPeriods}, func(s *service) {
-		want := map[string][]int64{"reset": {200, 200, 200, 200}, "not reset": {0, 0, 200, 200}}
-		if !s.gossip { // each new replica starts from the free plan, and takes the paid one for a downgrade
-			want = map[string][]int64{"reset": {500, 0, 0, 0}, "not reset": {0, 0, 0, 0}}
-		}
-
+		ids := []string{"reset", "not reset", "visits twice", "has used little"}
 		start := time.Now().Add(12 * time.Hour)
 		s.idleUntil(start)
-		for id := range want {
+		for _, id := range ids[:3] {
 			s.visit(id, allReplicas, twoPeriods.limit)
 		}
-		got := make(map[string][]int64)
-		for days := range time.Duration(4) {
+		s.send(customer{product: twoPeriods, id: ids[3]}, twoPeriods.limit, 0, request, 150)
+		for days := range time.Duration(3) {
 			s.idleUntil(start.Add((7 + days) * day))
+			got := map[string]int64{"visits twice": s.visit("visits twice", []int{0}, twoPeriods.paid)}
 			s.deploy()
 			if days == 0 {
 				s.send(customer{product: twoPeriods, id: "reset"}, twoPeriods.paid, 0, reset, 0)
 				s.Sync()
 			}
-			for id := range want {
-				got[id] = append(got[id], s.visit(id, allReplicas, twoPeriods.paid))
+			for _, id := range ids {
+				if got[id] += s.visit(id, allReplicas, twoPeriods.paid); got[id] != 200 {
+					s.Errorf("%s, day %d: %d allowed, want 200", id, days+1, got[id])
+				}
 			}
 		}
-		for id := range want {
-			if !slices.Equal(got[id], want[id]) {
-				s.Errorf("%s: got %v on four days, want %v", id, got[id], want[id])
+	})
+}
+
+func TestParallelFirstRequestsOfAPayerPass(t *testing.T) {
+	inEachSetup(t, []*product{twoPeriods}, func(s *service) {
+		s.idleUntil(time.Now().Add(time.Hour))
+		s.visit("payer", allReplicas, twoPeriods.limit)
+		s.current = &event{customer: customer{product: twoPeriods, id: "payer", plan: twoPeriods.paid}, n: 1}
+		var requests sync.WaitGroup
+		for i := range 30 {
+			requests.Go(func() {
+				if w := get(s.replicas[i%replicas].handlers[twoPeriods], "/"); w.Code != http.StatusOK {
+					s.Errorf("request %d: status %d", i, w.Code)
+				}
+			})
+		}
+		requests.Wait()
+	})
+}
+
+func TestLookupAndListSayThatADowngradeWaits(t *testing.T) {
+	p := &product{limit: stint.PerDay(100).WithName("bucket"), paid: stint.PerDay(1000)}
+	setups[0].run(t, []*product{p, twoPeriods}, func(s *service) {
+		s.idleUntil(time.Now().Add(time.Hour))
+		page, err := statuspage.Handler(s.replicas[1].node, statuspage.Options{CanLookUp: func(*http.Request) bool { return true }})
+		s.check(err)
+		expect := func(c customer, until time.Time) {
+			s.Helper()
+			s.Sync()
+			for _, target := range []string{"/v1/lookup?key=" + c.id, "/v1/overrides?limit=" + c.limit.Name} {
+				body := get(page, target).Body.String()
+				if strings.Contains(body, "waits") == until.IsZero() || !until.IsZero() && !strings.Contains(body, until.UTC().Format(time.RFC3339)) {
+					s.Errorf("%s: want a wait until %v in %s", target, until, body)
+				}
 			}
 		}
+
+		lowered := customer{product: p, id: "lowered"}
+		s.send(lowered, p.paid, 0, request, 800)
+		expect(lowered, time.Time{})
+		until := time.Now().Add(plan.LowerInterval).Round(time.Second)
+		s.send(lowered, p.limit, 0, request, 1)
+		expect(lowered, until)
+		time.Sleep(time.Until(until.Add(time.Second)))
+		expect(lowered, time.Time{})
+		if got := s.send(lowered, p.limit, 0, request, 1); !got.denied {
+			s.Errorf("after the wait: got %+v", got)
+		}
+
+		canceled := customer{product: twoPeriods, id: "canceled"}
+		s.send(canceled, twoPeriods.paid, 0, request, 1)
+		s.send(canceled, twoPeriods.limit, 0, request, 1)
+		expect(canceled, time.Now().Truncate(day).Add(day))
 	})
 }
