@@ -76,7 +76,7 @@ func (d *Daemon) keyState(ctx context.Context, c *candidate) *lookupRow {
 		row.Warn("this node has recently denied the key under this limit")
 	}
 	if until := d.downgradeWait(ctx, c.Counting(d.node), c.Key); !until.IsZero() {
-		row.Warn("requests have named a lower plan too: that downgrade waits until " + until.Format(time.RFC3339) + ", or longer while others still name this one")
+		row.Warn("its requests have named different plans, so any downgrade waits until " + until.Format(time.RFC3339) + ", or longer while some still name this one")
 	}
 	if own, err := stint.ParseLimit(row.Rate); err == nil {
 		row.Rate = own.WithName("").String()

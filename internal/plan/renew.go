@@ -13,13 +13,15 @@ import (
 // This file serves a customer who moves from 500 a month to 200 a day. A key has one count, so the month's usage would
 // count against that day, and lock out a customer who has just paid.
 //
-// Such a move therefore renews the key: it applies at once, and resets the usage. That happens at most once in each
-// window of the new plan, because a request from a stale session looks like the first one after a payment. Only a customer
-// who has had the better plan can send it, so a move to the default plan renews nothing. For the rest of that window, the key does not return to a default plan that it
-// has left in this way, so it gets no more than the sum of both plans.
+// Such a move therefore renews the key: it applies at once, and resets the usage. A request from a stale session looks like
+// the first one after a payment, so a flag allows that only once in each window of the new plan. Only a customer who has
+// had the better plan can send such a request, so a move to the default plan renews nothing.
 //
-// An isolated replica cannot know which plan has written the count in Redis. There, the first request of each window
-// renews the key, which normally has no usage then.
+// A key that has used the better plan in a window has the flag too, and does not return to the default plan before that
+// window ends. It then gets no more than the sum of both plans, and one stale request clears no usage.
+//
+// An isolated replica that lacks a key's plan cannot know which plan has written the count in Redis. So those that have
+// the plan set the flag at their first request in each window.
 
 // renews reports whether a move between two plans renews the key. Both must be quotas with windows that end. The new one
 // must have a shorter period, of at least a day, and allow more over the old period: a stale 100 a day renews no 10,000 a month.
@@ -42,7 +44,7 @@ type renewals struct {
 }
 
 // renew gives key the plan to, whose override has the given end, if that renews it; see [renews]. Otherwise
-// it reports false, and the move is an ordinary change.
+// it reports false, and the move is an ordinary change. from is nil if an isolated replica has that plan already.
 func (k *Keeper) renew(ctx context.Context, key string, from, to *stint.Limit, end time.Time) (applied bool, err error) {
 	if k.node.Joining() { // it may only lack the key's override
 		return false, nil
@@ -73,45 +75,54 @@ func (k *Keeper) attempt(ctx context.Context, r *renewal, key string, from, to *
 	k.renewals.sweep(time.Now())
 	left, err := k.node.Renewed(ctx, k.name, key)
 	if err != nil || left > 0 {
-		if k.isolated && err == nil { // another replica has renewed the key, and this one only lacks its plan
+		if k.isolated && err == nil { // another replica has served the key under this plan
 			r.applies, r.until = true, time.Now().Add(left)
 		}
 		return
 	}
 
-	usage, err := k.limiter.Usage(ctx, key)
-	if err != nil {
-		return
-	}
-	if float64(usage.Used) > perSecond(to)*Period(from).Seconds() { // the key has had a larger plan than this replica knows of
-		r.until = time.Now().Add(LowerInterval)
-		return
-	}
-	if usage.Used > 0 {
-		if _, err := k.limiter.Reset(ctx, key); err != nil {
+	if from != nil {
+		usage, err := k.limiter.Usage(ctx, key)
+		if k.isolated && usage.Used/2 > from.Events { // a cost can exceed a quota, but this is the usage of a larger plan
+			r.until = time.Now().Add(LowerInterval)
+			return
+		}
+		if err == nil && usage.Used > 0 {
+			_, err = k.limiter.Reset(ctx, key)
+		}
+		if err != nil {
 			return
 		}
 	}
 
 	r.applies = true
-	if k.limiter.SetOverride(ctx, key, *to, end) != nil { // renew repeats that, and returns the error
-		return
-	}
-	left = Period(to)
-	if usage, err := k.limiter.Usage(ctx, key); err == nil && !usage.PeriodEnd.IsZero() {
-		left = min(time.Until(usage.PeriodEnd), left+time.Hour) // a temporary override can have a longer window
-	}
-	if k.node.SetRenewed(ctx, k.name, key, left) == nil && k.isolated {
+	overrideErr := k.limiter.SetOverride(ctx, key, *to, end) // renew repeats that, and returns the error
+	usage, _ := k.limiter.Usage(ctx, key)
+	left = restOfWindow(usage, to)
+	flagErr := k.node.SetRenewed(ctx, k.name, key, left)
+	if k.isolated || overrideErr != nil || flagErr != nil { // at MaxOverrides, each request would otherwise reset the key
 		r.until = time.Now().Add(left)
 	}
 }
 
-// keepsRenewedPlan returns for how long key stays on its plan although requests name the default plan, or 0.
-func keepsRenewedPlan(ctx context.Context, node Node, name, key string, base, own *stint.Limit) (left time.Duration) {
-	if renews(base, own) && !node.SharesOnlyStore(name) { // another isolated replica would apply the default plan anyway
-		left, _ = node.Renewed(ctx, name, key) // only a store fails
+// restOfWindow returns how long the current window of plan lasts, given the key's usage, which is zero if it is unknown.
+func restOfWindow(usage stint.Usage, plan *stint.Limit) time.Duration {
+	if usage.PeriodEnd.IsZero() {
+		return Period(plan)
 	}
-	return left
+	return min(time.Until(usage.PeriodEnd), Period(plan)+time.Hour) // a temporary override can have a longer window
+}
+
+// leave precedes a move from plan to one that it renews. It reports whether the key has used plan in the current window.
+func (k *Keeper) leave(ctx context.Context, key string, plan *stint.Limit) (used bool) {
+	ctx = context.WithoutCancel(ctx)
+	if left, _ := k.node.Renewed(ctx, k.name, key); left > 0 {
+		return true
+	}
+	usage, _ := k.limiter.Usage(ctx, key)
+	// Under a temporary override, the usage can be that of a longer window.
+	return usage.Used > 0 && time.Until(usage.PeriodEnd) <= Period(plan)+time.Hour &&
+		k.node.SetRenewed(ctx, k.name, key, restOfWindow(usage, plan)) == nil
 }
 
 // current returns the renewal of key that is running or still valid, or nil.

@@ -38,12 +38,12 @@ func TestPeriodsInTurnGainNothing(t *testing.T) {
 		got := map[string]int64{"month first": s.visit("month first", allReplicas, monthly)}
 		for round := range 4 {
 			got["alternating"] += s.visit("alternating", allReplicas, monthly, daily)
-			if s.gossip { // otherwise a replica that lacks the plan applies the monthly one, as the godoc of Rule.Rate says
-				got["month first"] += s.visit("month first", allReplicas, daily) + s.visit("month first", allReplicas, monthly)
-			}
+			got["month first"] += s.visit("month first", allReplicas, daily) + s.visit("month first", allReplicas, monthly)
 			got["slowly"] += s.visit("slowly", allReplicas, []stint.Limit{daily, monthly}[round%2])
 			s.idleUntil(time.Now().Add(2 * plan.LowerInterval))
-			s.deploy()
+			if s.gossip { // otherwise a new replica applies the monthly plan again, as the godoc of Rule.Rate says
+				s.deploy()
+			}
 		}
 		for id, allowed := range got {
 			if allowed < daily.Events || allowed > monthly.Events+daily.Events {
@@ -148,5 +148,44 @@ func TestLookupAndListSayThatADowngradeWaits(t *testing.T) {
 		s.send(canceled, twoPeriods.paid, 0, request, 1)
 		s.send(canceled, twoPeriods.limit, 0, request, 1)
 		expect(canceled, time.Now().Truncate(day).Add(day))
+	})
+}
+
+func TestOneStaleRequestChangesNoUsage(t *testing.T) {
+	perMinute := &product{limit: stint.PerMinute(30).WithName("per-minute"), paid: stint.PerMinute(1000)}
+	inEachSetup(t, []*product{perMinute, twoPeriods}, func(s *service) {
+		s.idleUntil(time.Now().Add(time.Hour))
+		s.visit("payer", allReplicas, twoPeriods.paid)
+		s.idleUntil(time.Now().Add(day))
+		for _, p := range s.products {
+			c := customer{product: p, id: "payer"}
+			for _, replica := range allReplicas {
+				s.send(c, p.paid, replica, request, 50)
+			}
+			s.Sync()
+			stale := s.send(c, p.limit, 0, request, 1)
+			s.Sync()
+			_, err := s.replicas[0].node.Charge(s.Context(), c.id, p.limit.WithMode(s.mode), 20)
+			s.check(err)
+			s.Sync()
+			refilled := int64(15) // of the bucket, in under a second
+			if got := s.send(c, p.paid, 1, request, 1); stale.denied || got.quota-got.left < 172-refilled || got.quota-got.left > 172 {
+				s.Errorf("%s: got %+v after the stale request's %+v, want 172 used", p.limit.Name, got, stale)
+			}
+		}
+	})
+}
+
+func TestNewReplicaRenewsNoLargerMonthThanItKnowsOf(t *testing.T) {
+	inEachSetup(t, []*product{twoPeriods}, func(s *service) {
+		s.idleUntil(time.Now().Add(time.Hour))
+		c, paid := customer{product: twoPeriods, id: "payer"}, perMonth(10000, 0)
+		s.send(c, paid, 0, request, 2500)
+		s.Sync()
+		s.send(c, stint.Limit{Events: 100, Calendar: stint.CalendarDay}, 1, request, 1)
+		s.Sync()
+		if got := s.send(c, paid, 0, request, 1); got.left > 7499 {
+			s.Errorf("got %+v, want at most 7,499 left", got)
+		}
 	})
 }
