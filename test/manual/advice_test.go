@@ -81,28 +81,25 @@ func TestCORS(t *testing.T) {
 	})
 }
 
-// "Give all plans the same period" in docs/reference/quotas.md.
+// "What if the new plan has another period?" in docs/reference/quotas.md.
 func TestPlansWithDifferentPeriods(t *testing.T) {
-	for _, reset := range []bool{false, true} {
-		withNode(t, func(node *stint.Node) {
-			free := stint.Limit{Name: "quota", Events: 500, Calendar: stint.CalendarMonth}
-			plan := free
-			expect := serve(t, node, httplimit.Rule{Limit: free, Rate: func(*http.Request) (stint.Limit, bool) { return plan, true }})
-			expect("free", 501, 500)
-			time.Sleep(7*24*time.Hour + time.Hour)
-			plan = stint.Limit{Events: 200, Calendar: stint.CalendarDay}
-			if reset {
-				_, err := node.Reset(context.Background(), "192.0.2.1", free)
-				must(t, err)
-				expect("after the reset", 201, 200)
-			}
-			expect("after paying", 1, 0)
-			time.Sleep(time.Hour)
-			expect("an hour later", 1, 0)
-			time.Sleep(23 * time.Hour)
-			expect("the next day", 201, 200)
-		})
-	}
+	withNode(t, func(node *stint.Node) {
+		free := stint.Limit{Name: "quota", Events: 500, Calendar: stint.CalendarMonth}
+		plan := free
+		expect := serve(t, node, httplimit.Rule{Limit: free, Rate: func(*http.Request) (stint.Limit, bool) { return plan, true }})
+		expect("free", 501, 500)
+		time.Sleep(7*24*time.Hour + time.Hour)
+		plan = stint.Limit{Events: 200, Calendar: stint.CalendarDay}
+		expect("after paying", 201, 200)
+		time.Sleep(time.Hour)
+		expect("an hour later", 1, 0)
+		time.Sleep(23 * time.Hour)
+		expect("the next day", 201, 200)
+		plan = free
+		expect("after canceling", 1, 0)
+		time.Sleep(24 * time.Hour)
+		expect("the day after canceling", 501, 500)
+	})
 }
 
 // "Stopping and pausing all replicas" in docs/reference/platforms.md.
