@@ -87,6 +87,9 @@ func (k *Keeper) attempt(ctx context.Context, r *renewal, key string, from, to *
 			r.until = time.Now().Add(LowerInterval)
 			return
 		}
+		if err == nil && !k.isolated { // at MaxOverrides, the flag would not fit, and each replica would reset the key
+			err = k.node.SetRenewed(ctx, k.name, key, time.Nanosecond)
+		}
 		if err == nil && usage.Used > 0 {
 			_, err = k.limiter.Reset(ctx, key)
 		}
@@ -100,7 +103,7 @@ func (k *Keeper) attempt(ctx context.Context, r *renewal, key string, from, to *
 	usage, _ := k.limiter.Usage(ctx, key)
 	left = restOfWindow(usage, to)
 	flagErr := k.node.SetRenewed(ctx, k.name, key, left)
-	if k.isolated || overrideErr != nil || flagErr != nil { // at MaxOverrides, each request would otherwise reset the key
+	if k.isolated || overrideErr != nil || flagErr != nil { // each request would otherwise try again
 		r.until = time.Now().Add(left)
 	}
 }
@@ -116,8 +119,9 @@ func restOfWindow(usage stint.Usage, plan *stint.Limit) time.Duration {
 // leave precedes a move from plan to one that it renews. It reports whether the key has used plan in the current window.
 func (k *Keeper) leave(ctx context.Context, key string, plan *stint.Limit) (used bool) {
 	ctx = context.WithoutCancel(ctx)
-	if left, _ := k.node.Renewed(ctx, k.name, key); left > 0 {
-		return true
+	// The usage that an isolated replica reads can be another replica's under the new plan.
+	if left, _ := k.node.Renewed(ctx, k.name, key); left > 0 || k.isolated {
+		return left > 0
 	}
 	usage, _ := k.limiter.Usage(ctx, key)
 	// Under a temporary override, the usage can be that of a longer window.

@@ -189,3 +189,14 @@ func TestNewReplicaRenewsNoLargerMonthThanItKnowsOf(t *testing.T) {
 		}
 	})
 }
+
+func TestCanceledCustomerReturnsToTheDefaultPlanTheNextDay(t *testing.T) {
+	inEachSetup(t, []*product{twoPeriods}, func(s *service) {
+		s.idleUntil(time.Now().Add(time.Hour))
+		s.visit("canceled", allReplicas, twoPeriods.paid)
+		s.idleUntil(time.Now().Add(day))
+		if got := s.visit("canceled", allReplicas, twoPeriods.limit); got != 500 {
+			s.Errorf("%d allowed, want 500", got)
+		}
+	})
+}
