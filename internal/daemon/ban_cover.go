@@ -49,37 +49,36 @@ func (d *Daemon) otherBans(n *naming) (limits []string) {
 // Any earlier ban counts, even a short one.
 func (d *Daemon) banAdvice(n *naming) string {
 	files := d.casesOf(n.name)
-	own := files.counted(n, n.counts)
-	if own.logins || !own.any() && n.tiers() == nil { // a guard is no route, and other warnings say why none applies a limit
+	banned := d.counted(files, n, n.counts)
+	if banned.logins || !banned.any() && !n.ofTiers() { // a guard is no route, and other warnings say why none applies a limit
 		return ""
 	}
-	var banned, stopped requests // the latter includes what the rules block
-	var usable []*naming
-	banned.add(own)
+	var blocked requests
+	var usable []cover
 	for _, other := range d.sameCaller(n) {
-		t := other.key()
+		t, counted := other.key(), d.counted(files, other, other.counts)
 		switch _, overridden := d.node.Override(t.Key, t.Limit); {
 		case other.uses[0].Guard:
 		case d.node.Banned(t.Key, t.Base):
-			banned.add(files.counted(other, other.counts))
+			banned = union(banned, counted)
 		case isBlocked(t.Limit) && !overridden:
-			stopped.add(files.counted(other, other.counts))
+			blocked = union(blocked, counted)
 		case d.canBan(t.Key, t.Base), d.canBan(t.Key, t.Limit):
-			usable = append(usable, other)
+			usable = append(usable, cover{t.Base.Name, "every route", counted})
 		}
 	}
-	stopped.add(banned)
+	stopped := union(blocked, banned)
+	for _, c := range usable { // the second choice
+		usable = append(usable, cover{c.limit, "the rest", union(c.requests, stopped)})
+	}
 
 	type miss struct{ scope, remedy string }
 	var misses []miss
 	tiersOf := map[miss][]string{}
-	tiers := d.openTiers(n)
-	if tiers == nil {
-		tiers, _ = files.tiers()
-	}
+	tiers := files.tiersOf(n)
 	for _, tier := range tiers {
 		if files.scopeIn(tier, stopped).size < sizeOfAll {
-			m := miss{files.scopeIn(tier, banned).words, files.banRemedy(tier, stopped, usable, countsCaller(n.uses))}
+			m := miss{files.scopeIn(tier, banned).words, files.banRemedy(tier, usable, countsCaller(n.uses))}
 			if tiersOf[m] == nil {
 				misses = append(misses, m)
 			}
@@ -101,17 +100,17 @@ func (d *Daemon) banAdvice(n *naming) string {
 	return strings.Join(advice, "; ")
 }
 
-// banRemedy names the limit whose ban would deny all requests of a tier, or else all except those that are stopped already.
-func (files cases) banRemedy(tier string, stopped requests, usable []*naming, hasBlockList bool) string {
-	for _, try := range []struct {
-		besides requests
-		covers  string
-	}{{requests{}, "every route"}, {stopped, "the rest"}} {
-		for _, other := range usable {
-			r := files.counted(other, other.counts)
-			if r.add(try.besides); files.scopeIn(tier, r).size == sizeOfAll {
-				return fmt.Sprintf("a ban under %q covers %s", other.key().Base.Name, try.covers)
-			}
+// A cover is what one more ban would stop.
+type cover struct {
+	limit, words string
+	requests
+}
+
+// banRemedy names the first of usable that stops all requests of a tier.
+func (files cases) banRemedy(tier string, usable []cover, hasBlockList bool) string {
+	for _, c := range usable {
+		if files.scopeIn(tier, c.requests).size == sizeOfAll {
+			return fmt.Sprintf("a ban under %q covers %s", c.limit, c.words)
 		}
 	}
 	if hasBlockList {
@@ -129,7 +128,7 @@ func (d *Daemon) canBan(key string, l stint.Limit) bool {
 // isInOtherTier reports whether the rules file gives a banned caller a tier that lacks the ban's limit.
 func (d *Daemon) isInOtherTier(b keyform.Ban) bool {
 	n := &naming{name: b.Key, uses: d.forms.Uses(b.Limit)}
-	if n.tiers() == nil || isRemoved(n.uses) || isPartial(b) {
+	if !n.ofTiers() || isRemoved(n.uses) || isPartial(b) {
 		return false
 	}
 	n.best = d.candidates(b.Limit, b.Key, n.uses)

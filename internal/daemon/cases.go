@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,83 +15,90 @@ import (
 
 // cases has the cases of one caller under each rules file of the node.
 type cases struct {
-	byFile    map[keyform.Rules][]keyform.Case // only the files that have any
-	hasRoutes bool                             // a file or a rule in Go limits requests, so other limits are for a program's takes
-	allowsAny bool                             // some limit is not blocked
+	byFile map[keyform.Rules]keyform.Cases // only the files that have any
+	open   []string                        // the tiers that the caller can have; without tiers, ""
 }
 
 func (d *Daemon) casesOf(name string) cases {
-	files := cases{byFile: map[keyform.Rules][]keyform.Case{}}
+	files := cases{byFile: map[keyform.Rules]keyform.Cases{}}
 	for _, file := range d.forms.Files() {
-		if all := file.Cases(name, d.embedded); all != nil {
-			files.byFile[file] = all
+		if of := file.Cases(name, d.embedded); of.All != nil {
+			files.byFile[file], files.open = of, appendNew(files.open, of.Open...)
 		}
 	}
-	files.allowsAny = slices.ContainsFunc(d.listedLimits(), func(l stint.Limit) bool { return !isBlocked(l) })
-	isRule := func(use keyform.Use) bool { return use.Base == "" && !use.Guard && !use.Memory }
-	files.hasRoutes = len(files.byFile) > 0 || slices.ContainsFunc(d.forms.Limits(), func(limit string) bool {
-		return slices.ContainsFunc(d.forms.Uses(limit), isRule)
-	})
+	if files.open = slices.DeleteFunc(files.open, func(tier string) bool { return tier == "" }); len(files.open) == 0 {
+		files.open = []string{""}
+	}
+	slices.Sort(files.open)
 	return files
 }
 
-// tiers returns the tiers that the caller can have, which is at least one, and the others. Without tiers, it has the tier "".
-func (files cases) tiers() (open, others []string) {
-	for _, all := range files.byFile {
-		for _, c := range all {
-			if !c.Open {
-				others = appendNew(others, c.Tier)
-			} else if c.Tier != "" {
-				open = appendNew(open, c.Tier)
+// tiersOf returns the tiers of the requests that have the key of n. The callers at one address, or in one
+// organization, can have any.
+func (files cases) tiersOf(n *naming) []string {
+	tiers := slices.Clone(files.open)
+	for _, use := range n.uses {
+		if use.NotByCaller || use.ByAddress && n.isAddress() {
+			for _, c := range files.byFile[use.Rules].All {
+				tiers = appendNew(tiers, cmp.Or(c.Tier, tiers[0]))
 			}
 		}
 	}
-	if open == nil {
-		open = []string{""}
-	}
-	return slices.Sorted(slices.Values(open)), slices.Sorted(slices.Values(others))
+	return slices.Sorted(slices.Values(tiers))
 }
 
 // requests is some of a caller's requests.
 type requests struct {
 	every  bool // as far as the node knows; a middleware may be mounted on only some routes
-	cases  []*keyform.Case
+	cases  map[*keyform.Case]bool
 	routes []string // of rules in Go
 	logins bool     // those whose secret a guard checks
 	takes  bool     // a program's own
 }
 
 func (r *requests) any() bool {
-	return r.every || r.cases != nil || r.routes != nil || r.logins || r.takes
+	return r.every || len(r.cases) > 0 || r.routes != nil || r.logins || r.takes
 }
 
-func (r *requests) add(more requests) {
-	r.every, r.logins, r.takes = r.every || more.every, r.logins || more.logins, r.takes || more.takes
-	r.cases, r.routes = append(r.cases, more.cases...), appendNew(r.routes, more.routes...)
+// union returns the requests that are in any of all.
+func union(all ...requests) requests {
+	r := requests{cases: map[*keyform.Case]bool{}}
+	for _, more := range all {
+		r.every, r.logins, r.takes = r.every || more.every, r.logins || more.logins, r.takes || more.takes
+		r.routes = appendNew(r.routes, more.routes...)
+		maps.Copy(r.cases, more.cases)
+	}
+	return r
 }
 
 // counted returns the requests that the limit of n counts. Of a file's cases, those count that have a matching take.
-// The callers at one address, or in one organization, can also have the tiers that are not open.
-func (files cases) counted(n *naming, match func(keyform.Take) bool) (r requests) {
+func (d *Daemon) counted(files cases, n *naming, match func(keyform.Take) bool) (r requests) {
 	if len(n.uses) == 0 {
-		takes := files.hasRoutes || isBlocked(n.key().Base) && files.allowsAny
+		takes := d.isForTakes(files, n.key().Base)
 		return requests{every: !takes, takes: takes}
 	}
+	tiers, cases := files.tiersOf(n), map[*keyform.Case]bool{}
 	for _, use := range n.uses {
-		all := files.byFile[use.Rules]
+		all := files.byFile[use.Rules].All
+		counts := func(t keyform.Take) bool { return t.Base == use.Base && match(t) }
 		for i, c := range all {
-			counts := func(t keyform.Take) bool {
-				return t.Base == use.Base && match(t) && (c.Open || use.NotByCaller || t.Key == keyform.SomeAddress && n.isAddress())
-			}
-			if slices.ContainsFunc(c.Takes, counts) {
-				r.cases = append(r.cases, &all[i])
+			if (c.Tier == "" || slices.Contains(tiers, c.Tier)) && slices.ContainsFunc(c.Takes, counts) {
+				cases[&all[i]] = true
 			}
 		}
 		if !use.Removed && !use.DryRun {
-			r.add(requests{every: all == nil && use.Routes == nil && !use.Guard, routes: use.Routes, logins: use.Guard, takes: use.OnlyTakes})
+			r = union(r, requests{every: all == nil && use.Routes == nil && !use.Guard, routes: use.Routes, logins: use.Guard, takes: use.OnlyTakes})
 		}
 	}
+	r.cases = cases
 	return r
+}
+
+// isForTakes reports whether l, which no rule applies, is only for a program's own takes, because others limit its requests.
+func (d *Daemon) isForTakes(files cases, l stint.Limit) bool {
+	isRule := func(use keyform.Use) bool { return use.Base == "" && !use.Guard && !use.Memory }
+	hasRule := slices.ContainsFunc(d.forms.Limits(), func(limit string) bool { return slices.ContainsFunc(d.forms.Uses(limit), isRule) })
+	return hasRule || len(files.byFile) > 0 || isBlocked(l) && slices.ContainsFunc(d.listedLimits(), func(l stint.Limit) bool { return !isBlocked(l) })
 }
 
 // A scope is the part of one tier's requests that something covers.
@@ -113,12 +122,12 @@ func (files cases) scopeIn(tier string, r requests) scope {
 		return scope{size: sizeOfAll}
 	}
 	routes, wholeFiles := slices.Clone(r.routes), 0
-	for _, all := range files.byFile {
+	for _, file := range files.byFile {
 		var covered, others []string
-		for i, c := range all {
+		for i, c := range file.All {
 			switch {
 			case c.Tier != tier && c.Tier != "":
-			case slices.Contains(r.cases, &all[i]):
+			case r.cases[&file.All[i]]:
 				covered = append(covered, c.Route)
 			default:
 				others = append(others, c.Route)

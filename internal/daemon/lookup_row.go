@@ -20,12 +20,12 @@ type lookupRow struct {
 	api.KeyState
 	target    rules.Target
 	denies    requests
-	wait      float64 // seconds until the first of those passes, or +Inf
-	condition string  // a guard's note, if the row denies only some attempts
-	tierNote  string  // see [Daemon.tierNote]
-	ofTier    bool    // only tiers apply the limit
-	partOf    string  // the form of the key, if the name is only one of its parts
-	anyCost   bool    // the program computes each request's cost
+	wait      float64  // seconds until the first of those passes, or +Inf
+	condition string   // a guard's note, if the row denies only some attempts
+	tiers     []string // those that requests with this key can have
+	ofTier    bool     // only tiers apply the limit
+	partOf    string   // the form of the key, if the name is only one of its parts
+	anyCost   bool     // the program computes each request's cost
 }
 
 func (r *lookupRow) used() bool     { return r.Usage != nil && r.Used > 0 }
@@ -36,12 +36,6 @@ func (r *lookupRow) blocksAll() bool { return isBlocked(r.target.Base) && r.Rate
 
 // applies reports whether the limit decides any of the caller's requests.
 func (r *lookupRow) applies() bool { return r.Listed != api.ListedAllow && !r.Unapplied }
-
-// deniesCaller reports whether the row is certain to deny the caller. A limit that all callers share on some routes says
-// nothing about this one.
-func (r *lookupRow) deniesCaller() bool {
-	return !r.OK && !r.Conditional && r.Listed != api.ListedAllow && (!r.Common || r.denies.every)
-}
 
 // mayBeUsed reports whether the row shows that the caller exists, or could not be read in full.
 func (r *lookupRow) mayBeUsed() bool {
@@ -90,20 +84,21 @@ func (d *Daemon) qualifyRow(ctx context.Context, row *lookupRow, n *naming, file
 	if row.Common {
 		ofRow = func(t keyform.Take) bool { return t.Key == "" && t.Limit == row.Limit }
 	}
-	counted := files.counted(n, ofRow)
-	row.Unapplied, row.anyCost, row.ofTier = !counted.any() && !row.DryRun, !fromFile(n.uses), n.tiers() != nil
+	counted := d.counted(files, n, ofRow)
+	row.Unapplied, row.anyCost, row.ofTier = !counted.any() && !row.DryRun, !fromFile(n.uses), n.ofTiers()
+	row.tiers = files.tiersOf(n)
 
 	cheapest := int64(math.MaxInt64) // of the denied takes
-	denied := files.counted(n, func(t keyform.Take) bool {
+	denied := d.counted(files, n, func(t keyform.Take) bool {
 		if !ofRow(t) || row.OK && t.N <= row.MaxCost {
 			return false
 		}
 		cheapest = min(cheapest, t.N)
 		return true
 	})
-	if tooCostly := row.MaxCost > 0 && row.Source != stint.SourceFallback && denied.cases != nil; !row.OK || tooCostly {
+	if tooCostly := row.MaxCost > 0 && row.Source != stint.SourceFallback && len(denied.cases) > 0; !row.OK || tooCostly {
 		row.denies, row.wait = denied, row.RetryAfter
-		if denied.cases != nil && cheapest > 1 && row.Usage != nil {
+		if len(denied.cases) > 0 && cheapest > 1 && row.Usage != nil {
 			row.wait = d.peekAt(ctx, &row.target, cheapest).RetryAfter
 		}
 	}
@@ -124,23 +119,8 @@ func (d *Daemon) qualifyRow(ctx context.Context, row *lookupRow, n *naming, file
 			row.Key = d.shownKey(n.key())
 		}
 	}
-	row.tierNote, _ = d.tierNote(n)
-	if isRemoved(n.uses) && row.OK {
-		row.Warn(row.tierNote)
-	}
-}
-
-// warnOfTiers marks the denials that depend on more than the route. A ban is certain if every tier denies the caller.
-func warnOfTiers(rows []*lookupRow, files cases) {
-	inEveryTier := files.deniesAll(rows)
-	for _, r := range rows {
-		r.Conditional = r.condition != ""
-		if !r.OK && !(r.Banned && !r.Unapplied && inEveryTier) {
-			if !r.blocksAll() { // a healthy caller must not read as suspended
-				r.Warn(r.tierNote)
-			}
-			r.Conditional = r.Conditional || r.tierNote != "" || r.Unapplied || r.blocksAll() && !inEveryTier
-		}
+	if isRemoved(n.uses) {
+		row.Warn(removedNote)
 	}
 }
 

@@ -35,11 +35,10 @@ const (
 
 // denials returns the denials of rows. The first is the one that denies the most requests, for the longest.
 func (files cases) denials(rows []*lookupRow) (all []denial) {
-	open, others := files.tiers()
 	for _, r := range where(rows, (*lookupRow).applies) {
-		own := files.denialsIn(open, r)
+		own := files.denialsIn(files.open, r)
 		for _, d := range own {
-			d.sure = len(d.tiers) == len(open)
+			d.sure = len(d.tiers) == len(files.open)
 			if r.blocksAll() && !d.sure {
 				d.kind = ofBlockedTier
 			} else if r.blocksAll() && !r.ofTier && d.size < sizeOfAll {
@@ -48,7 +47,7 @@ func (files cases) denials(rows []*lookupRow) (all []denial) {
 			all = append(all, d)
 		}
 		if own == nil && !r.blocksAll() {
-			for _, d := range files.denialsIn(others, r) {
+			for _, d := range files.denialsIn(r.tiers, r) {
 				d.kind = ofOtherCallers
 				all = append(all, d)
 			}
@@ -87,11 +86,19 @@ func (files cases) deniesAll(rows []*lookupRow) bool {
 	var denied requests
 	for _, r := range rows {
 		if r.applies() && r.condition == "" && r.partOf == "" {
-			denied.add(r.denies)
+			denied = union(denied, r.denies)
 		}
 	}
-	open, _ := files.tiers()
-	return !slices.ContainsFunc(open, func(tier string) bool { return files.scopeIn(tier, denied).size < sizeOfAll })
+	return !slices.ContainsFunc(files.open, func(tier string) bool { return files.scopeIn(tier, denied).size < sizeOfAll })
+}
+
+// markConditional marks the denials that depend on more than the route. A ban is certain if every tier denies the caller.
+func (files cases) markConditional(rows []*lookupRow, denials []denial) {
+	all := files.deniesAll(rows)
+	for _, r := range where(rows, func(r *lookupRow) bool { return !r.OK }) {
+		byTier := slices.ContainsFunc(denials, func(d denial) bool { return d.lookupRow == r && !d.sure })
+		r.Conditional = r.condition != "" || r.Unapplied || byTier && !(r.Banned && all) || r.blocksAll() && !all
+	}
 }
 
 // canBeEnded reports whether a change of the caller's key ends d. Otherwise the rules file or a shared key must change.
