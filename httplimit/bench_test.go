@@ -33,6 +33,10 @@ func BenchmarkMiddleware(b *testing.B) {
 	next := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	b.Run("bare", func(b *testing.B) { benchHandler(b, next) })
 	wide := func(name string) Rule { return Rule{Limit: limit(b, name, "1000000000/s")} }
+	named := func(name string) Rule {
+		user := KeyFunc(false, func(*http.Request) (string, bool) { return "acme", true })
+		return Rule{Limit: wide(name).Limit, Key: user, Cost: func(*http.Request) int64 { return 2 }}
+	}
 	for _, tt := range []struct {
 		name string
 		o    Options
@@ -40,6 +44,7 @@ func BenchmarkMiddleware(b *testing.B) {
 		{"one", Options{Rules: []Rule{wide("one")}}},
 		{"one, no headers", Options{Rules: []Rule{wide("one")}, Headers: Headers{Dialects: []Dialect{NoHeaders}}}},
 		{"two", Options{Rules: []Rule{wide("one"), wide("two")}}},
+		{"two names", Options{Rules: []Rule{named("one"), named("two")}}},
 		{"denied", Options{Rules: []Rule{{Limit: limit(b, "few", "1/h")}}}},
 	} {
 		mw, err := New(alone(b), tt.o)

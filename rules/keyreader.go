@@ -125,18 +125,33 @@ func (k *keyReader) form() keyform.Form {
 	if k.use.sources == nil && k.use.joined == nil {
 		name = "value"
 	}
+	var shapes [][]keyform.Kind
+	for _, kind := range k.use.ownKinds {
+		shapes = append(shapes, []keyform.Kind{kind})
+	}
 	forms := []keyform.Form{keyform.Value(name, k.readWhole)}
+	if k.use.sources != nil || k.use.joined != nil {
+		forms[0] = forms[0].WithShapes(shapes...)
+	}
 	for _, key := range k.use.joined {
 		parts := make([]keyform.Form, len(key))
 		for i, part := range key {
-			parts[i] = k.partForm(part)
+			parts[i] = k.partForm(part).WithKind(part.valueKind())
 		}
 		forms = append(forms, keyform.Join(keyform.Quotes, parts...))
 	}
-	if k.use.onlyAddress() {
-		return forms[0].WithKind(keyform.Address)
-	}
 	return keyform.Any(forms...)
+}
+
+// valueKind returns the kind of value that p counts by.
+func (p keyPart) valueKind() keyform.Kind {
+	switch p.kind {
+	case byAddress, byNetwork:
+		return keyform.Address
+	case byEveryone:
+		return keyform.Everyone
+	}
+	return keyform.Other
 }
 
 // partForm returns the form of one part of a joined key.
@@ -158,10 +173,15 @@ func (k *keyReader) readWhole(value string) []keyform.Reading {
 	}
 	for i := range all {
 		all[i].Fit, all[i].Together = k.use.fit(&all[i]), together
+		// A header can have the same text as a client's address, but few do.
+		all[i].Unlikely = i > 0 && all[0].Fit == keyform.Specific && !slices.ContainsFunc(k.use.sources, keyPart.holdsAddress)
 	}
 	// A program's own Caller.Key is counted as it is.
 	return append(all, keyform.Reading{Key: value, Fit: keyform.Unfit, Limit: k.limitOf(value)})
 }
+
+// holdsAddress reports whether p is a header in which proxies send the client's address.
+func (p keyPart) holdsAddress() bool { return slices.Contains(addressHeaders, p.header) }
 
 // readCaller reads the caller in a joined key, which has the same names as in a key with one part.
 func (k *keyReader) readCaller(value string) []keyform.Reading {

@@ -3,12 +3,14 @@ package main
 import (
 	"cmp"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/keyform"
 	"github.com/stint-go/stint/internal/text/escape"
+	"github.com/stint-go/stint/internal/text/redact"
 )
 
 const keyHelp = `
@@ -30,11 +32,11 @@ func (k *named) flags(cmd *cobra.Command) {
 	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + keyHelp
 	cmd.Flags().StringVar(&k.limit, "limit", "", "`NAME` of the limit (required)")
 	cmd.Flags().Var(&k.values, "key", "`KEY`, such as a user ID or IP address (required; may be empty; repeat it for each part)")
-	cmd.MarkFlagRequired("key")
 }
 
 func (k *named) requiredFlags(cmd *cobra.Command) {
 	k.flags(cmd)
+	cmd.MarkFlagRequired("key")
 	cmd.MarkFlagRequired("limit")
 }
 
@@ -49,6 +51,30 @@ func (k *named) report(cmd *cobra.Command, out io.Writer, s api.Subject, done, u
 		done = unchanged
 	}
 	return printf(out, "%s\nkey: %s\n", done, shown(cmp.Or(s.CountedAs, k.key())))
+}
+
+// reportFreed is report for a change that should let the caller in. If something else still denies it, the
+// headline of its lookup follows.
+func (k *named) reportFreed(cmd *cobra.Command, out io.Writer, s api.Subject, done, unchanged string) error {
+	if err := k.report(cmd, out, s, done, unchanged); err != nil {
+		return err
+	}
+	name := k.key()
+	if redact.IsDigest(s.CountedAs) || redact.IsLabel(s.CountedAs) { // another limit could send a secret to Redis as text
+		name = s.CountedAs
+	}
+	var found api.LookupResponse
+	err := k.get(cmd, api.LookupPath(name, ""), &found, func(out io.Writer) error {
+		denies := func(row api.KeyState) bool { return row.Cause && (!row.OK || row.Wait > 0) }
+		if found.Verdict.Tone != "bad" && !slices.ContainsFunc(found.Keys, denies) {
+			return nil
+		}
+		return printf(out, "%s\n", escape.Line(found.Verdict.Headline))
+	})
+	if err != nil { // the change itself has succeeded
+		warn(cmd, "the caller may still be denied, because its lookup failed: "+err.Error())
+	}
+	return nil
 }
 
 func warn(cmd *cobra.Command, text string) {

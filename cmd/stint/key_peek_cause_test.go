@@ -36,7 +36,7 @@ func TestBanAdviceNamesNoLimitOfAGuard(t *testing.T) {
 func TestTenantIsNoCaller(t *testing.T) {
 	o := onCallWithFile(t, "caller: user\nlimits: {quota: 9/day, tenant: {limit: 1/day, key: header X-Org}}\nroutes: {default: quota, /org: [quota, tenant]}", httplimit.Options{})
 	o.expect("ann", 200)
-	o.run(true, "peek --key ann", "Not denied by the limits that could be checked", `"tenant": look up the header X-Org by which it is counted`)
+	o.run(true, "peek --key ann", "Allowed by the limits that could be checked", `"tenant": look up its header X-Org`)
 	if out := o.run(true, "ban --limit tenant --key initech --for 1h", "banned only on /org"); strings.Contains(out, "quota") || strings.Contains(out, "block") {
 		t.Errorf("the advice is for a caller named initech: %s", out)
 	}
@@ -46,7 +46,7 @@ func TestBlockedLimitWithoutARouteDeniesOnlyItsTakes(t *testing.T) {
 	o := onCallWithRoutes(t)
 	o.expect("acme", 200)
 	o.node.Allow("other", stint.Blocked().WithName("closed"))
-	o.run(true, "peek --json --key acme", `"headline":"Not denied`, `the limit \"closed\" allows nobody`)
+	o.run(true, "peek --json --key acme", `"headline":"Allowed`, `the limit \"closed\" allows nobody`)
 }
 
 func TestOnlyLimitThatIsBlockedDeniesTheCaller(t *testing.T) {

@@ -65,7 +65,7 @@ func TestListsDoNotMarkARuleBeforeItsFirstRequest(t *testing.T) {
 	busy.run(true, "ban --limit api --key acme --for 1h")
 	testkit.Eventually(t, 5*time.Second, "the bans arrive", func() bool { return len(nodes[1].Bans()) == 2 })
 	idle.quietly("overrides --limit other")
-	idle.quietly("bans", "api acme", "api[acme] acme")
+	idle.quietly("bans", "api acme")
 	idle.expect("acme", http.StatusTooManyRequests)
 }
 

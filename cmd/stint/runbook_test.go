@@ -74,7 +74,7 @@ func drillConnect(d *drill) {
 
 func drillLookUp(d *drill) {
 	d.consume(paidQuota - requestCost)
-	d.follow("peek", "allowed up to a cost of 250")
+	d.follow("peek", "allowed if it costs at most 250")
 	d.exhaust(requestCost)
 	d.follow("peek", "RATE quota", "acme denied", "2000 of 2000")
 }

@@ -48,11 +48,16 @@ func (d *Daemon) otherBans(n *naming) (limits []string) {
 // banAdvice says which requests still pass once n is banned, and what would stop them, or returns "".
 // Any earlier ban counts, even a short one.
 func (d *Daemon) banAdvice(n *naming) string {
-	files := d.casesOf(n.name)
-	banned := d.counted(files, n, n.counts)
-	if banned.logins || !banned.any() && !n.ofTiers() { // a guard is no route, and other warnings say why none applies a limit
-		return ""
+	files := d.casesOf(d.requestOf(n.name))
+	if own := d.counted(files, n, n.counts); own.logins || !own.any() && !n.ofTiers() {
+		return "" // a guard is no route, and other warnings say why none applies a limit
 	}
+	who, anonymous := "the caller is", files
+	if files.Caller == "" && n.isAddress() { // the ban of an address is meant for all of its callers
+		files = files.withAnyCaller()
+		who, anonymous.open = "a caller with a key or ID at this address is", files.open
+	}
+	banned := d.counted(files, n, n.counts)
 	var blocked requests
 	var usable []cover
 	for _, other := range d.sameCaller(n) {
@@ -62,7 +67,7 @@ func (d *Daemon) banAdvice(n *naming) string {
 		case d.node.Banned(t.Key, t.Base):
 			banned = union(banned, counted)
 		case isBlocked(t.Limit) && !overridden:
-			blocked = union(blocked, counted)
+			blocked = union(blocked, d.counted(anonymous, other, other.counts))
 		case d.canBan(t.Key, t.Base), d.canBan(t.Key, t.Limit):
 			usable = append(usable, cover{t.Base.Name, "every route", counted})
 		}
@@ -72,13 +77,16 @@ func (d *Daemon) banAdvice(n *naming) string {
 		usable = append(usable, cover{c.limit, "the rest", union(c.requests, stopped)})
 	}
 
-	type miss struct{ scope, remedy string }
+	type miss struct {
+		scope
+		remedy string
+	}
 	var misses []miss
 	tiersOf := map[miss][]string{}
 	tiers := files.tiersOf(n)
 	for _, tier := range tiers {
 		if files.scopeIn(tier, stopped).size < sizeOfAll {
-			m := miss{files.scopeIn(tier, banned).words, files.banRemedy(tier, usable, countsCaller(n.uses))}
+			m := miss{files.scopeIn(tier, banned), files.banRemedy(tier, usable, countsCaller(n.uses))}
 			if tiersOf[m] == nil {
 				misses = append(misses, m)
 			}
@@ -88,11 +96,13 @@ func (d *Daemon) banAdvice(n *naming) string {
 
 	var advice []string
 	for _, m := range misses {
-		problem := "the caller is banned only" + m.scope
-		if m.scope == "" {
-			problem = "the caller is not banned"
+		problem := "the caller is banned only" + m.words
+		if m.except != "" {
+			problem = "the ban does not cover " + m.except
+		} else if m.words == "" {
+			problem = who + " not banned"
 		}
-		if tiersOf[m][0] != "" && (m.scope == "" || len(tiersOf[m]) < len(tiers)) {
+		if tiersOf[m][0] != "" && (m.words == "" && files.Address == "" || len(tiersOf[m]) < len(tiers)) {
 			problem += " while its tier is " + enumerate(tiersOf[m], "or")
 		}
 		advice = append(advice, problem+": "+m.remedy)

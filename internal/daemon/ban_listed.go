@@ -3,7 +3,9 @@ package daemon
 import (
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/stint-go/stint/gossip/update"
@@ -63,6 +65,28 @@ func (d *Daemon) unbanListed(w http.ResponseWriter, r *http.Request, name string
 	d.warnOfReach(c, banChange)
 	d.audit(r, "unban", c)
 	return succeed(w, api.OKResponse{OK: true, Subject: c.Subject})
+}
+
+// withoutCopies removes the bans that one action has made along with another, whose unban lifts both: those of its
+// key as a secret or as a header's text, and under the caller's own limit.
+func withoutCopies(bans []keyform.Ban) []keyform.Ban {
+	ends := map[[2]string]time.Duration{}
+	for _, b := range bans {
+		ends[[2]string{b.Limit, redact.Digest(b.Key)}], ends[[2]string{b.Limit, strconv.Quote(b.Key)}] = b.For, b.For
+		ends[[2]string{b.Limit + "[", b.Key}] = b.For
+	}
+	return slices.DeleteFunc(bans, func(b keyform.Ban) bool {
+		end, found := ends[[2]string{strings.SplitAfter(b.Limit, "[")[0], b.Key}]
+		return found && (end-b.For).Abs() < time.Second
+	})
+}
+
+// banCount returns the number of rows for so many stored bans. The page polls it, so it does not read a long list.
+func (d *Daemon) banCount(stored int) int {
+	if stored < 2 || stored > 1000 {
+		return stored
+	}
+	return len(withoutCopies(d.forms.Bans(stored)))
 }
 
 // bansIDOfDigest reports whether c names a digest, and its limit bans the text behind that as an ID. One ban can have made both.

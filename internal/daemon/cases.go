@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -13,38 +12,63 @@ import (
 // This file finds out which of a caller's requests a limit counts. The rules say that, and usage never does: a
 // rules file lists the cases that a request can be, and the limits of each. See [keyform.Rules].
 
-// cases has the cases of one caller under each rules file of the node.
+// cases has the cases of one request under each rules file of the node.
 type cases struct {
+	keyform.Request
 	byFile map[keyform.Rules]keyform.Cases // only the files that have any
 	open   []string                        // the tiers that the caller can have; without tiers, ""
+	every  []string                        // all tiers
+
+	names, allows, blocks bool // in any file; see [keyform.Cases]
 }
 
-func (d *Daemon) casesOf(name string) cases {
-	files := cases{byFile: map[keyform.Rules]keyform.Cases{}}
+func (d *Daemon) casesOf(r keyform.Request) cases {
+	files := cases{Request: r, byFile: map[keyform.Rules]keyform.Cases{}}
 	for _, file := range d.forms.Files() {
-		if of := file.Cases(name, d.embedded); of.All != nil {
-			files.byFile[file], files.open = of, appendNew(files.open, of.Open...)
+		of := file.Cases(r)
+		files.names, files.allows, files.blocks = files.names || of.Names, files.allows || of.Allows, files.blocks || of.Blocks
+		if of.All != nil {
+			files.byFile[file], files.open, files.every = of, appendNew(files.open, of.Open...), appendNew(files.every, of.Tiers...)
 		}
 	}
 	if files.open = slices.DeleteFunc(files.open, func(tier string) bool { return tier == "" }); len(files.open) == 0 {
 		files.open = []string{""}
 	}
+	files.every = appendNew(files.every, files.open...)
 	slices.Sort(files.open)
+	slices.Sort(files.every)
+	return files
+}
+
+// withAnyCaller returns the cases of all named callers at the address of an anonymous request.
+func (files cases) withAnyCaller() cases {
+	files.Caller = keyform.SomeCaller
+	if files.names {
+		files.open = files.every
+	}
 	return files
 }
 
 // tiersOf returns the tiers of the requests that have the key of n. The callers at one address, or in one
 // organization, can have any.
 func (files cases) tiersOf(n *naming) []string {
-	tiers := slices.Clone(files.open)
-	for _, use := range n.uses {
-		if use.NotByCaller || use.ByAddress && n.isAddress() {
-			for _, c := range files.byFile[use.Rules].All {
-				tiers = appendNew(tiers, cmp.Or(c.Tier, tiers[0]))
-			}
+	if files.Caller == "" && slices.ContainsFunc(n.uses, func(use keyform.Use) bool { return use.Form.Is(keyform.Address) }) ||
+		slices.ContainsFunc(n.uses, func(use keyform.Use) bool { return use.NotByCaller }) {
+		return files.every
+	}
+	return files.open
+}
+
+// shapesOf returns the shapes of the keys that a named caller has under use.
+func (files cases) shapesOf(use keyform.Use) [][]keyform.Kind {
+	shapes := slices.Clone(use.Form.Shapes())
+	file, hasCases := files.byFile[use.Rules]
+	for i, shape := range shapes {
+		if hasCases && !file.Names && !use.NotByCaller && !use.OnlyTakes && slices.Equal(shape, []keyform.Kind{keyform.Other}) {
+			shapes[i] = []keyform.Kind{keyform.Address}
 		}
 	}
-	return slices.Sorted(slices.Values(tiers))
+	return shapes
 }
 
 // requests is some of a caller's requests.
@@ -79,8 +103,16 @@ func (d *Daemon) counted(files cases, n *naming, match func(keyform.Take) bool) 
 	}
 	tiers, cases := files.tiersOf(n), map[*keyform.Case]bool{}
 	for _, use := range n.uses {
-		all := files.byFile[use.Rules].All
-		counts := func(t keyform.Take) bool { return t.Base == use.Base && match(t) }
+		// A limit by caller counts an address only for anonymous requests.
+		file := files.byFile[use.Rules]
+		notAsCaller := files.Caller != "" && n.name == files.Address && (file.Names || use.Rules == nil && n.isAddress())
+		if notAsCaller && use.Rules == nil && !use.Form.Is(keyform.Address) {
+			continue
+		}
+		all := file.All
+		counts := func(t keyform.Take) bool {
+			return t.Base == use.Base && match(t) && (!notAsCaller || t.Key == keyform.SomeAddress || t.Key == "")
+		}
 		for i, c := range all {
 			if (c.Tier == "" || slices.Contains(tiers, c.Tier)) && slices.ContainsFunc(c.Takes, counts) {
 				cases[&all[i]] = true
@@ -103,8 +135,9 @@ func (d *Daemon) isForTakes(files cases, l stint.Limit) bool {
 
 // A scope is the part of one tier's requests that something covers.
 type scope struct {
-	words string // such as " on /search and POST /export"; empty for every route
-	size  int    // 0 for no request; only for comparison
+	words  string // such as " on /search and POST /export"; empty for every route
+	except string // the routes that it lacks, if words names those
+	size   int    // 0 for no request; only for comparison
 }
 
 // The sizes of scopes. Each stands for more requests than any number of the ones before it.
@@ -137,7 +170,7 @@ func (files cases) scopeIn(tier string, r requests) scope {
 		case covered != nil && others == nil:
 			wholeFiles++
 		case slices.Contains(covered, ""):
-			return scope{" on every route except " + enumerate(others, "and"), sizeOfDefault + sizeOf(covered)}
+			return scope{words: " on every route except " + enumerate(others, "and"), except: enumerate(others, "and"), size: sizeOfDefault + sizeOf(covered)}
 		default:
 			routes = appendNew(routes, covered...)
 		}
@@ -146,13 +179,13 @@ func (files cases) scopeIn(tier string, r requests) scope {
 	case wholeFiles > 0 && wholeFiles == len(files.byFile):
 		return scope{size: sizeOfAll}
 	case wholeFiles > 0:
-		return scope{" on the routes of its rules file", sizeOfDefault}
+		return scope{words: " on the routes of its rules file", size: sizeOfDefault}
 	case len(routes) > 0:
-		return scope{" on " + enumerate(routes, "and"), sizeOf(routes)}
+		return scope{words: " on " + enumerate(routes, "and"), size: sizeOf(routes)}
 	case r.logins:
-		return scope{" wherever its password or key is checked", sizeOfPrefix}
+		return scope{words: " wherever its password or key is checked", size: sizeOfPrefix}
 	case r.takes:
-		return scope{" in a program's own takes", sizeOfFew}
+		return scope{words: " in a program's own takes", size: sizeOfFew}
 	}
 	return scope{}
 }

@@ -20,12 +20,20 @@ type lookupRow struct {
 	api.KeyState
 	target    rules.Target
 	denies    requests
-	wait      float64  // seconds until the first of those passes, or +Inf
+	waits     []wait   // for each cost, the cheapest first
 	condition string   // a guard's note, if the row denies only some attempts
 	tiers     []string // those that requests with this key can have
 	ofTier    bool     // only tiers apply the limit
 	partOf    string   // the form of the key, if the name is only one of its parts
-	anyCost   bool     // the program computes each request's cost
+	ofAddress bool     // the key is the address of a request that has a caller too
+	countsBy  string   // the form of the key, if a rules file counts something other than callers by it
+	anyCost   bool     // the program computes each request's cost, and some have cost more than 1
+}
+
+// A wait is the time until some denied requests pass.
+type wait struct {
+	requests
+	seconds float64 // or +Inf
 }
 
 func (r *lookupRow) used() bool     { return r.Usage != nil && r.Used > 0 }
@@ -66,9 +74,6 @@ func (d *Daemon) keyState(ctx context.Context, c *candidate) *lookupRow {
 	row.BanLeft = d.banLeft(ctx, c.Target, &row.Decision)
 	// A peek can pass while requests keep failing: they cost more than it does, or the limit refills between bursts.
 	row.RecentlyDenied = row.OK && !c.DryRun && d.recentlyDenied(&c.Target)
-	if row.RecentlyDenied {
-		row.Warn("this node has recently denied the key under this limit")
-	}
 	if until := d.downgradeWait(ctx, c.Counting(d.node), c.Key); !until.IsZero() {
 		row.Warn("its requests have named different plans, so any downgrade waits until " + until.Format(time.RFC3339) + ", or longer while some still name this one")
 	}
@@ -85,28 +90,34 @@ func (d *Daemon) qualifyRow(ctx context.Context, row *lookupRow, n *naming, file
 		ofRow = func(t keyform.Take) bool { return t.Key == "" && t.Limit == row.Limit }
 	}
 	counted := d.counted(files, n, ofRow)
-	row.Unapplied, row.anyCost, row.ofTier = !counted.any() && !row.DryRun, !fromFile(n.uses), n.ofTiers()
-	row.tiers = files.tiersOf(n)
-
-	cheapest := int64(math.MaxInt64) // of the denied takes
-	denied := d.counted(files, n, func(t keyform.Take) bool {
-		if !ofRow(t) || row.OK && t.N <= row.MaxCost {
-			return false
-		}
-		cheapest = min(cheapest, t.N)
-		return true
-	})
-	if tooCostly := row.MaxCost > 0 && row.Source != stint.SourceFallback && len(denied.cases) > 0; !row.OK || tooCostly {
-		row.denies, row.wait = denied, row.RetryAfter
-		if len(denied.cases) > 0 && cheapest > 1 && row.Usage != nil {
-			row.wait = d.peekAt(ctx, &row.target, cheapest).RetryAfter
-		}
+	row.Unapplied, row.ofTier, row.tiers = !counted.any() && !row.DryRun, n.ofTiers(), files.tiersOf(n)
+	row.anyCost = row.MaxCost > 0 && d.forms.Costly(row.Limit).Load()
+	if countsNoCaller(n.uses) {
+		row.countsBy = n.forms()
 	}
-	if row.wait < 0 {
-		row.wait = math.Inf(1)
-		if row.Temporary {
-			row.wait = time.Until(row.RateUntil).Seconds()
+
+	// Each pass finds the denied requests that cost more than those of the pass before.
+	for above := row.MaxCost; !row.OK || row.MaxCost > 0 && row.Source != stint.SourceFallback; {
+		cheapest := int64(math.MaxInt64)
+		denied := d.counted(files, n, func(t keyform.Take) bool {
+			if ofRow(t) && t.N > above {
+				cheapest = min(cheapest, t.N)
+			}
+			return ofRow(t) && t.N > above
+		})
+		if row.OK || row.waits != nil {
+			if denied = (requests{cases: denied.cases}); !denied.any() {
+				break
+			}
 		}
+		seconds := d.waitOf(ctx, row, cheapest)
+		if row.waits == nil {
+			row.denies = denied
+		}
+		if row.waits == nil || roughly(seconds) != roughly(row.waits[len(row.waits)-1].seconds) {
+			row.waits = append(row.waits, wait{denied, seconds})
+		}
+		above = cheapest
 	}
 
 	if row.Banned && isUnrouted(n.uses) {
@@ -122,6 +133,21 @@ func (d *Daemon) qualifyRow(ctx context.Context, row *lookupRow, n *naming, file
 	if isRemoved(n.uses) {
 		row.Warn(removedNote)
 	}
+}
+
+// waitOf returns the seconds until row allows a request of that cost, or +Inf. The highest cost stands for an unknown one.
+func (d *Daemon) waitOf(ctx context.Context, row *lookupRow, cost int64) float64 {
+	seconds := row.RetryAfter
+	if cost > 1 && cost < math.MaxInt64 && row.Usage != nil {
+		seconds = d.peekAt(ctx, &row.target, cost).RetryAfter
+	}
+	switch {
+	case seconds >= 0:
+		return seconds
+	case row.Temporary:
+		return time.Until(row.RateUntil).Seconds()
+	}
+	return math.Inf(1)
 }
 
 // banLeft returns the seconds until the ban of t ends, or 0 if it has none. A peek of no events waits for

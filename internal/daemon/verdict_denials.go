@@ -18,6 +18,7 @@ import (
 type denial struct {
 	*lookupRow
 	scope
+	wait  float64 // seconds, or +Inf
 	kind  denialKind
 	tiers []string
 	sure  bool // those are all the tiers that the caller can have
@@ -63,19 +64,21 @@ func (files cases) denials(rows []*lookupRow) (all []denial) {
 // denialsIn returns one denial for each scope that r has in any of tiers.
 func (files cases) denialsIn(tiers []string, r *lookupRow) (all []denial) {
 	for _, tier := range tiers {
-		s := files.scopeIn(tier, r.denies)
-		switch {
-		case s.size == 0:
-			continue
-		case r.condition != "":
-			s = scope{" in some cases", sizeOfFew}
-		case r.partOf != "":
-			s = scope{" for one combination of " + r.partOf, min(s.size, sizeOfPrefix)}
-		}
-		if i := slices.IndexFunc(all, func(d denial) bool { return d.scope == s }); i >= 0 {
-			all[i].tiers = append(all[i].tiers, tier)
-		} else {
-			all = append(all, denial{lookupRow: r, scope: s, tiers: []string{tier}})
+		for i, w := range r.waits {
+			s := files.scopeIn(tier, w.requests)
+			switch {
+			case s.size == 0, i+1 < len(r.waits) && s == files.scopeIn(tier, r.waits[i+1].requests):
+				continue
+			case r.condition != "":
+				s = scope{words: " in some cases", size: sizeOfFew}
+			case r.partOf != "":
+				s = scope{words: " for one combination of " + r.partOf, size: min(s.size, sizeOfPrefix)}
+			}
+			if i := slices.IndexFunc(all, func(d denial) bool { return d.scope == s && d.wait == w.seconds }); i >= 0 {
+				all[i].tiers = append(all[i].tiers, tier)
+			} else {
+				all = append(all, denial{lookupRow: r, scope: s, wait: w.seconds, tiers: []string{tier}})
+			}
 		}
 	}
 	return all
@@ -92,12 +95,16 @@ func (files cases) deniesAll(rows []*lookupRow) bool {
 	return !slices.ContainsFunc(files.open, func(tier string) bool { return files.scopeIn(tier, denied).size < sizeOfAll })
 }
 
-// markConditional marks the denials that depend on more than the route. A ban is certain if every tier denies the caller.
-func (files cases) markConditional(rows []*lookupRow, denials []denial) {
-	all := files.deniesAll(rows)
-	for _, r := range where(rows, func(r *lookupRow) bool { return !r.OK }) {
+// markDenials gives each row the wait of its first denial, and marks those that depend on more than the route.
+// A ban is certain if every tier denies the caller.
+func (files cases) markDenials(rows []*lookupRow) {
+	denials, all := files.denials(rows), files.deniesAll(rows)
+	for _, r := range rows {
+		if i := slices.IndexFunc(denials, func(d denial) bool { return d.lookupRow == r }); i >= 0 && !math.IsInf(denials[i].wait, 1) {
+			r.Wait = denials[i].wait
+		}
 		byTier := slices.ContainsFunc(denials, func(d denial) bool { return d.lookupRow == r && !d.sure })
-		r.Conditional = r.condition != "" || r.Unapplied || byTier && !(r.Banned && all) || r.blocksAll() && !all
+		r.Conditional = !r.OK && (r.condition != "" || r.Unapplied || byTier && !(r.Banned && all) || r.blocksAll() && !all)
 	}
 }
 
@@ -149,7 +156,7 @@ func (d *denial) cause() string {
 		return fmt.Sprintf("the rules file allows %s no requests under %s", who, limit)
 	case blocked:
 		return fmt.Sprintf("an override allows %s no requests under %s", who, limit)
-	case d.OK:
+	case d.OK && until != "":
 		return fmt.Sprintf("%s only %d left under %s, and a request costs more%s", has, d.MaxCost, limit, until)
 	case until == "":
 		return fmt.Sprintf("a request costs more than %s ever allows %s", limit, who)

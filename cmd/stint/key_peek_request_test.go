@@ -1,0 +1,76 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/stinttest"
+)
+
+// accountAndKey counts by two serial numbers. The account's rule has a cost, which is always 1.
+func accountAndKey() httplimit.Options {
+	id := func(header string) httplimit.Key {
+		return httplimit.ValueFunc(func(r *http.Request) any { return r.Header.Get(header) })
+	}
+	return httplimit.Options{Rules: []httplimit.Rule{
+		{Limit: stint.PerDay(2).WithName("account"), Key: id("X-Account"), Cost: func(*http.Request) int64 { return 1 }},
+		{Limit: stint.PerDay(9).WithName("key"), Key: id("X-Key-Id")},
+	}}
+}
+
+func TestLookupSeparatesTheKeysOfTwoRules(t *testing.T) {
+	node := stinttest.Node(t)
+	o := onCallAt(t, node, nil, httplimit.Must(node, accountAndKey()))
+	send := func(account, key string) {
+		r := httptest.NewRequest("GET", "/", nil)
+		r.Header = http.Header{"X-Account": {account}, "X-Key-Id": {key}}
+		o.service.ServeHTTP(httptest.NewRecorder(), r)
+	}
+	node.AllowN("20", stint.PerDay(2).WithName("account"), 2) // as if through another replica
+	o.run(true, "peek --key 20", "Denied: ", "seen no request under both")
+	send("1", "1")
+	send("22", "7")
+	o.run(true, "peek --key 20", "Denied: ", `Under the limit "key", this name would be another caller`)
+	o.run(true, "peek --key 22", "Allowed: ")
+	send("22", "20")
+	o.run(true, "peek --key 20", "two callers", `Under the limit "account": Denied`, `Under the limit "key": Allowed`)
+}
+
+func TestPeekTakesAnAddress(t *testing.T) {
+	o := onCallWithFile(t, "caller: user\nblock: [198.51.100.0/24]\nlimits: {api: 1/h, day: 1/day}\nroutes: {default: [api, day]}", httplimit.Options{})
+	o.expect("acme", 200, 429)
+	o.run(true, "peek --key acme", "Denied: ", "Add its address", "the block list")
+	o.run(true, "peek --key acme --address 198.51.100.9", "Blocked: ")
+	o.run(true, "peek --address 198.51.100.9", "Blocked: ")
+	o.run(false, "peek", "--address")
+	o.run(false, "peek --limit api --key acme --address 192.0.2.1", "--limit")
+	o.run(false, "peek --key 192.0.2.2 --address 192.0.2.1", "only one")
+	if out := o.run(false, "peek --address sk_live", "IP address"); strings.Contains(out, "sk_live") {
+		t.Errorf("the error has the secret: %s", out)
+	}
+
+	o.run(true, "reset --limit day --key acme", `Denied: this caller has used up the limit "api"`)
+	if out := o.run(true, "reset --limit api --key acme"); strings.Contains(out, "Denied") {
+		t.Errorf("the caller is free: %s", out)
+	}
+	o.expect("acme", 200)
+}
+
+func TestOneBanIsOneRow(t *testing.T) {
+	const file = "caller: [secret X-Api-Key, user, address]\nlimits: {api: {limit: 9/h, overrides: {acme: 20/h}}}\nroutes: {default: api}"
+	for _, key := range []string{"192.0.2.77", "2001:db8::7", `"acme"`} {
+		o := onCallWithFile(t, file, httplimit.Options{})
+		o.run(true, "ban --limit api --for 1h --key "+key)
+		if out := o.run(true, "bans --json"); strings.Count(out, `"key"`) != 1 {
+			t.Errorf("%s: want one row: %s", key, out)
+		}
+		o.run(true, "unban --limit api --key "+key)
+		if bans := o.node.Bans(); len(bans) > 0 {
+			t.Errorf("%s: %v remain", key, bans)
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package daemon
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/keyform"
+	"github.com/stint-go/stint/internal/limitname"
+)
+
+// This file says what a lookup has not checked.
+
+// A gap says why a limit could deny a request although a lookup shows no denial. The zero gap means that it cannot.
+type gap struct {
+	partial bool   // some of the caller's keys were read
+	lookUp  string // what to look up instead
+	lacksIn string // the limit, if it counts by the caller or the address that the lookup lacks
+}
+
+// gapOf returns the gap in l, which has read n. anyRead reports that it has read some keys.
+func (d *Daemon) gapOf(l *lookup, n *naming, files cases, counted requests, anyRead bool) gap {
+	best, base := n.best[0], limitname.Of(n.key().Base)
+	isWhole := n.fits() && (best.values > 1 || best.fit >= keyform.Stored)
+	stateless := where(l.rows, (*lookupRow).hasState) == nil
+	var byAddress, byCaller bool
+	for _, use := range n.uses {
+		applies := !use.DryRun && !use.DryRoutes && !use.Removed && !use.Unrouted && !use.OnlyTakes && !use.NotByCaller
+		for _, shape := range files.shapesOf(use) {
+			byAddress = byAddress || slices.Contains(shape, keyform.Address)
+			hasName := base != l.limit && files.names || slices.Contains(shape, keyform.Other) || slices.Contains(shape, keyform.Argument)
+			byCaller = byCaller || applies && hasName && (use.Rules == nil || files.byFile[use.Rules].All != nil)
+		}
+	}
+
+	switch names := files.namesUnder(n.uses); {
+	case files.Caller == "" && files.Address != "" && byCaller && (n.isAddress() || stateless || n.hasParts()):
+		return gap{partial: n.isAddress(), lacksIn: base}
+	case base != l.limit || !counted.any():
+	case files.Address == "" && byAddress && !(isWhole && n.hasParts()) && !(n.fits() && best.fit >= keyform.Stored):
+		return gap{partial: anyRead, lacksIn: base}
+	case files.Caller != "" && files.Address != "" && n.name != names[len(names)-1]: // the last name has the limit's gap
+	case n.hasParts() && !isWhole:
+		return gap{partial: anyRead, lookUp: "its " + n.forms() + ", separated by spaces"}
+	case !anyRead && len(n.uses) == 0:
+		return gap{lookUp: "its whole key, as one value"}
+	case !anyRead, countsNoCaller(n.uses) && stateless: // such as an organization
+		if wildcard, found := strings.CutPrefix(n.forms(), "path "); found {
+			return gap{partial: anyRead, lookUp: "the value of {" + wildcard + "} in its URL"}
+		}
+		return gap{partial: anyRead, lookUp: "its " + n.forms()}
+	case best.Limit.Mode == stint.Local && d.node.Addr() != "":
+		return gap{partial: true, lookUp: "it on each node, because with mode=local each has its own count"}
+	}
+	return gap{}
+}
+
+// gapAdvice returns one sentence for each thing to look up instead, which names the limits that it would check.
+// It omits those that are known to deny the caller.
+func (f findings) gapAdvice() (sentences []string) {
+	var order []string
+	limits := map[string][]string{}
+	for _, l := range f.gaps {
+		if what := l.gap.lookUp; what != "" && !slices.ContainsFunc(l.rows, func(r *lookupRow) bool { return r.denies.any() }) {
+			order, limits[what] = appendNew(order, what), append(limits[what], l.limit)
+		}
+	}
+	for _, what := range order {
+		sentences = append(sentences, fmt.Sprintf("This caller may still be denied by %s: look up %s.", limitsNamed(limits[what]), what))
+	}
+	return sentences
+}
+
+// doubt returns the sentence that names each way in which the missing caller or address could change the result, or "".
+func (f findings) doubt() string {
+	var limits, causes []string
+	for _, l := range f.gaps {
+		if l.gap.lacksIn != "" {
+			limits = appendNew(limits, l.gap.lacksIn)
+		}
+	}
+	files, denied, certain := f.files, f.files.denials(f.rows) != nil, f.rows
+	if files.Caller == "" { // only a denial by address holds for every caller
+		files = files.withAnyCaller()
+		certain = where(f.rows, func(r *lookupRow) bool { return !slices.Contains(limits, limitname.Of(r.target.Base)) })
+	}
+	open := !files.deniesAll(certain)
+
+	if files.blocks {
+		causes = append(causes, "the block list")
+	}
+	if files.allows && denied && f.listed == "" {
+		causes = append(causes, "the allow list")
+	}
+	if open && f.files.Caller == "" && files.names && len(files.every) > 1 && f.listed == "" {
+		causes = append(causes, "its tier")
+	}
+	if open && limits != nil {
+		causes = append(causes, limitsNamed(limits))
+	}
+	switch {
+	case causes == nil || f.listed == api.ListedBlock || f.files.Caller+files.Address == "":
+		return ""
+	case files.Address == "":
+		return ". Add its address to the lookup, because that could change the result through " + enumerate(causes, "and")
+	}
+	return ". That is for anonymous requests, so add the caller's key or ID, which could change the result through " + enumerate(causes, "and")
+}

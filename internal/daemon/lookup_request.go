@@ -1,0 +1,108 @@
+package daemon
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/config/setting"
+	"github.com/stint-go/stint/internal/keyform"
+)
+
+// A lookup describes a request by its caller, its address or both. This file reads those, and finds the name that
+// such a request has under each limit.
+
+func isAddress(text string) bool {
+	_, ok := setting.Network(text)
+	return ok
+}
+
+// requestOf reads a name as a caller, an address, or both in either order.
+func (d *Daemon) requestOf(name string) keyform.Request {
+	r := keyform.Request{Caller: name, InProgram: d.embedded}
+	switch first, rest := keyform.CutPair(name); {
+	case isAddress(name):
+		r.Caller, r.Address = "", name
+	case rest != "" && isAddress(first):
+		r.Caller, r.Address = rest, first
+	case isAddress(rest):
+		r.Caller, r.Address = first, rest
+	}
+	return r
+}
+
+// readLookup returns the request that a lookup describes, and the name that was given for it.
+func (d *Daemon) readLookup(w http.ResponseWriter, r *http.Request) (req keyform.Request, name string, err error) {
+	query, err := readKeyQuery(w, r, "key", "address")
+	if err != nil {
+		return req, "", err
+	}
+	address := query.Get("address")
+	name = cmp.Or(query.Get("key"), address)
+	req = d.requestOf(name)
+	switch {
+	case address == "":
+	case !isAddress(address): // it may be a secret in the wrong place, so the error omits it
+		err = refuse(http.StatusBadRequest, "address is invalid: use an IP address or a network, such as 203.0.113.9")
+	case req.Address != "" && req.Address != address:
+		err = refuse(http.StatusBadRequest, "the key has another address than the parameter address: give only one")
+	default:
+		req.Address = address
+	}
+	return req, name, err
+}
+
+// namesUnder returns the names that a request with both values has under a limit. Those of joined keys come last.
+func (files cases) namesUnder(uses []keyform.Use) (names []string) {
+	part := files.Caller
+	if keyform.CountValues(part) == 1 && !strings.HasPrefix(part, `"`) {
+		part = keyform.Quote(part)
+	}
+	for _, use := range uses {
+		for _, shape := range files.shapesOf(use) {
+			switch at := slices.Index(shape, keyform.Address); {
+			case at < 0:
+				names = appendNew(names, files.Caller)
+			case len(shape) == 1:
+				names = appendNew(names, files.Address)
+			case at == 0:
+				names = appendNew(names, files.Address+" "+part)
+			default:
+				names = appendNew(names, part+" "+files.Address)
+			}
+		}
+	}
+	if names == nil {
+		return []string{files.Caller}
+	}
+	return names
+}
+
+// applyCallersOverride moves n, which counts by address, to the limit that a rules file gives the request's caller.
+func (d *Daemon) applyCallersOverride(n *naming, files cases) {
+	for c := range d.counted(files, n, func(t keyform.Take) bool { return t.Key == keyform.SomeAddress }).cases {
+		i := slices.IndexFunc(c.Takes, func(t keyform.Take) bool { return t.Key == keyform.SomeAddress && t.Base == n.key().Base.Name })
+		n.key().Limit, _ = d.definedLimit(c.Takes[i].Limit)
+		return
+	}
+}
+
+// qualifyDenial adds the limit's note on whom it denies to a denial. It returns that note if
+// usage is the cause. A ban, a blocked key or a failed store can also deny those whom the note exempts.
+func (d *Daemon) qualifyDenial(limit string, peek *api.PeekResponse) (condition string) {
+	if peek.OK {
+		return ""
+	}
+	for _, use := range d.forms.Uses(limit) {
+		if use.Note != "" {
+			peek.Warn(use.Note)
+			if !peek.Banned && peek.RetryAfter >= 0 && peek.Usage != nil && peek.Used > 0 {
+				return use.Note
+			}
+			break
+		}
+	}
+	return ""
+}
