@@ -118,7 +118,7 @@ test('a ban and a spent quota each have their time', async () => {
   const bob = caller('bob');
   assert.equal(await send(bob, '/', 11), 429);
   await headlineOf('bob');
-  assert.equal(await change('Ban'), 'Ban set for bob in quota.');
+  assert.match(await change('Ban'), /^Ban set for bob in quota.\nBanned: /);
   assert.equal(await textOf('#verdict'), 'Banned: the ban under the limit "quota" ends in 10 min, but this caller has also used up that limit, for another 2.4 h');
   assert.match(await change('Unban'), /^Ban lifted.*reset it/);
   assert.equal(await send(bob), 429);
@@ -143,7 +143,7 @@ test('a ban of some routes says so, and names the limit for all', async () => {
   assert.match(await textOf('#verdict'), /^Banned on \/search and POST \/export: /);
   assert.equal(await send(abuser), 200);
   await press('quota');
-  assert.equal(await change('Ban'), 'Ban set for abuser in quota.');
+  assert.match(await change('Ban'), /^Ban set for abuser in quota.\nBanned: /);
   assert.equal(await send(abuser), 429);
 });
 
@@ -152,8 +152,7 @@ test('an ID does not clear the limit per address', async () => {
   for (let i = 0; i < 5; i++) await send({ ...office, 'X-User': `clerk-${i}` }, '/', 8);
   const clerk = { ...office, 'X-User': 'clerk-0' };
   assert.equal(await send(clerk), 429);
-  assert.equal(await headlineOf('clerk-0'), 'Not denied by the limits that could be checked');
-  assert.match(await textOf('#verdict-details'), /the limit "client": look up its address/);
+  assert.match(await headlineOf('clerk-0'), /^Allowed: .*Add its address.*the limit "client"$/);
   await shows('#matches li', /client.*Not checked/s);
   await screenshots('unchecked');
   assert.match(await headlineOf('198.51.100.7'), /^Denied on every route except \/report: .*"client"/);
@@ -176,7 +175,7 @@ test('a digest has the tier of its API key, and a suspension comes first', async
   await edit('sk_b: pro', 'sk_b: pro, sk_up: pro');
   await headlineOf(digest('sk_up'), 'quota');
   assert.match(await change('Ban'), /not banned while its tier is pro: a ban under "pro" covers every route/);
-  assert.match(await textOf('#verdict'), /^Not denied/);
+  assert.match(await textOf('#verdict'), /^Allowed: /);
   await shows('#ban-list', 'quota (not in its tier)');
   assert.equal(await send(upgraded), 200);
 });
@@ -196,7 +195,7 @@ test('a shared limit of one route denies only that route', async () => {
   const dora = caller('dora');
   assert.equal(await send(dora), 200);
   assert.match(await headlineOf('dora'), /^Denied on \/report: all callers together have used up the limit "export"/);
-  assert.match(await textOf('#verdict-details'), /look up its address/);
+  assert.match(await textOf('#verdict'), /Add its address/);
   assert.match(await headlineOf('sk_a'), /^Denied: .*suspended/);
   await post(one, 'reset', { limit: 'export', key: '' });
   assert.equal(await send(dora, '/report'), 200);
@@ -262,11 +261,12 @@ test('a tier that a header chooses is not guessed', async () => {
   await edit('default_tier: free', 'default_tier: free\ntier_header: X-Tier');
   const [healthy, suspended, free] = [{ ...caller('fay'), 'X-Tier': 'pro' }, { ...caller('gus'), 'X-Tier': 'suspended' }, caller('hal')];
   assert.deepEqual([await send(healthy), await send(suspended), await send(free, '/', 11)], [200, 429, 429]);
+  const doubt = '. Add its address to the lookup, because that could change the result through the limit "client"';
   for (const name of ['fay', 'gus']) {
-    assert.equal(await headlineOf(name), "Depends on the caller's tier, which Stint cannot see: allowed in free or pro; denied in suspended");
+    assert.equal(await headlineOf(name), "Depends on the caller's tier, which Stint cannot see: allowed in free or pro; denied in suspended" + doubt);
   }
   await screenshots('unknown-tier');
-  assert.match(await headlineOf('hal'), /^Depends on the caller's tier.* If its tier is free, it is denied: .*"quota", for another 2.4 h$/);
+  assert.match(await headlineOf('hal'), /^Depends on the caller's tier.* If its tier is free, it is denied: .*"quota", for another 2.4 h\. Add its address/);
   await change('Reset usage');
   assert.equal(await send(free), 200);
 });

@@ -47,7 +47,8 @@ export async function eventually(condition) {
 }
 
 /** @param {string} key */
-export async function lookUp(key, limit = '') {
+export async function lookUp(key, limit = '', address = '') {
+  await page.getByLabel('Address', { exact: true }).fill(address);
   await page.getByLabel('Limit', { exact: true }).fill(limit);
   await page.getByLabel('Key', { exact: true }).fill(key);
   await page.keyboard.press('Enter');
