@@ -173,15 +173,10 @@ func (k *keyReader) readWhole(value string) []keyform.Reading {
 	}
 	for i := range all {
 		all[i].Fit, all[i].Together = k.use.fit(&all[i]), together
-		// A header can have the same text as a client's address, but few do.
-		all[i].Unlikely = i > 0 && all[0].Fit == keyform.Specific && !slices.ContainsFunc(k.use.sources, keyPart.holdsAddress)
 	}
 	// A program's own Caller.Key is counted as it is.
 	return append(all, keyform.Reading{Key: value, Fit: keyform.Unfit, Limit: k.limitOf(value)})
 }
-
-// holdsAddress reports whether p is a header in which proxies send the client's address.
-func (p keyPart) holdsAddress() bool { return slices.Contains(addressHeaders, p.header) }
 
 // readCaller reads the caller in a joined key, which has the same names as in a key with one part.
 func (k *keyReader) readCaller(value string) []keyform.Reading {

@@ -46,6 +46,8 @@ func TestPeekTakesAnAddress(t *testing.T) {
 	o.run(true, "peek --key acme", "Denied: ", "Add its address", "the block list")
 	o.run(true, "peek --key acme --address 198.51.100.9", "Blocked: ")
 	o.run(true, "peek --address 198.51.100.9", "Blocked: ")
+	o.run(true, "peek --key 198.51.100.9:443", "Blocked: ")
+	o.run(true, "peek --key acme --address [::ffff:198.51.100.9]:443", "Blocked: ")
 	o.run(false, "peek", "--address")
 	o.run(false, "peek --limit api --key acme --address 192.0.2.1", "--limit")
 	o.run(false, "peek --key 192.0.2.2 --address 192.0.2.1", "only one")
@@ -62,13 +64,13 @@ func TestPeekTakesAnAddress(t *testing.T) {
 
 func TestOneBanIsOneRow(t *testing.T) {
 	const file = "caller: [secret X-Api-Key, user, address]\nlimits: {api: {limit: 9/h, overrides: {acme: 20/h}}}\nroutes: {default: api}"
-	for _, key := range []string{"192.0.2.77", "2001:db8::7", `"acme"`} {
+	for key, listed := range map[string]string{"192.0.2.77": "192.0.2.77", "2001:db8::7": "2001:db8::/64", `"acme"`: `"acme"`} {
 		o := onCallWithFile(t, file, httplimit.Options{})
 		o.run(true, "ban --limit api --for 1h --key "+key)
-		if out := o.run(true, "bans --json"); strings.Count(out, `"key"`) != 1 {
+		if out := o.run(true, "bans --json"); strings.Count(out, `"key"`) != 1 || !strings.Contains(out, strings.Trim(listed, `"`)) {
 			t.Errorf("%s: want one row: %s", key, out)
 		}
-		o.run(true, "unban --limit api --key "+key)
+		o.run(true, "unban --limit api --key "+listed)
 		if bans := o.node.Bans(); len(bans) > 0 {
 			t.Errorf("%s: %v remain", key, bans)
 		}

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"net/http"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/keyform"
 	"github.com/stint-go/stint/internal/text/redact"
+	"github.com/stint-go/stint/rules"
 )
 
 // A ban reaches other nodes with only the start of a long key, or with a short digest of a hidden one. This file lets an
@@ -76,9 +78,37 @@ func withoutCopies(bans []keyform.Ban) []keyform.Ban {
 		ends[[2]string{b.Limit + "[", b.Key}] = b.For
 	}
 	return slices.DeleteFunc(bans, func(b keyform.Ban) bool {
-		end, found := ends[[2]string{strings.SplitAfter(b.Limit, "[")[0], b.Key}]
+		key := b.Key
+		if network := networkOfHeader(key); network != "" {
+			key = strconv.Quote(network)
+		}
+		end, found := ends[[2]string{strings.SplitAfter(b.Limit, "[")[0], key}]
 		return found && (end-b.For).Abs() < time.Second
 	})
+}
+
+// networkOfHeader returns the key of the IPv6 client whose address is the header's text in key, or "". The ban of that
+// address covers both.
+func networkOfHeader(key string) string {
+	text, _ := strconv.Unquote(key)
+	if addr, err := netip.ParseAddr(text); err == nil && addr.Is6() {
+		network, _ := addr.WithZone("").Prefix(64)
+		return network.String()
+	}
+	return ""
+}
+
+// headerCopies returns the bans that the list of bans shows as part of that of the network t.
+func (d *Daemon) headerCopies(t rules.Target) (copies []rules.Target) {
+	all, network := d.forms.BansOf(t.Base.Name), t.Key
+	listed := withoutCopies(slices.Clone(all))
+	for _, b := range all {
+		if network != "" && networkOfHeader(b.Key) == network && !slices.Contains(listed, b) {
+			t.Key = b.Key
+			copies = append(copies, t)
+		}
+	}
+	return copies
 }
 
 // banCount returns the number of rows for so many stored bans. The page polls it, so it does not read a long list.

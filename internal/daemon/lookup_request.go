@@ -3,9 +3,11 @@ package daemon
 import (
 	"cmp"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/config/setting"
 	"github.com/stint-go/stint/internal/keyform"
@@ -19,18 +21,40 @@ func isAddress(text string) bool {
 	return ok
 }
 
-// requestOf reads a name as a caller, an address, or both in either order.
+// withoutPort returns the address in text such as 192.0.2.1:443, as logs write it, or else text.
+func withoutPort(text string) string {
+	if withPort, err := netip.ParseAddrPort(text); err == nil {
+		return withPort.Addr().String()
+	}
+	return text
+}
+
+// requestOf reads a name as a caller, an address, or both in either order. A comma may follow the first.
 func (d *Daemon) requestOf(name string) keyform.Request {
 	r := keyform.Request{Caller: name, InProgram: d.embedded}
-	switch first, rest := keyform.CutPair(name); {
-	case isAddress(name):
-		r.Caller, r.Address = "", name
-	case rest != "" && isAddress(first):
-		r.Caller, r.Address = rest, first
-	case isAddress(rest):
-		r.Caller, r.Address = first, rest
+	first, rest := keyform.CutPair(name)
+	first = strings.TrimSuffix(first, ",")
+	switch {
+	case isAddress(withoutPort(name)):
+		r.Caller, r.Address = "", withoutPort(name)
+	case rest == "" || d.isKnownCaller(name):
+	case isAddress(withoutPort(first)):
+		r.Caller, r.Address = rest, withoutPort(first)
+	case isAddress(withoutPort(rest)):
+		r.Caller, r.Address = first, withoutPort(rest)
 	}
 	return r
+}
+
+// isKnownCaller reports whether this node has usage or a ban of a rules file's caller with the whole name, such as the
+// ID "printer 10.20.1.1".
+func (d *Daemon) isKnownCaller(name string) bool {
+	return slices.ContainsFunc(d.allLimits(), func(l stint.Limit) bool {
+		uses := d.forms.Uses(l.Name)
+		return fromFile(uses) && slices.ContainsFunc(d.candidates(l.Name, name, uses), func(c candidate) bool {
+			return c.values == 1 && c.fit > keyform.Unfit && (d.forms.HasUsage(l.Name, c.Key) || d.node.Banned(c.Key, l))
+		})
+	})
 }
 
 // readLookup returns the request that a lookup describes, and the name that was given for it.
@@ -39,7 +63,7 @@ func (d *Daemon) readLookup(w http.ResponseWriter, r *http.Request) (req keyform
 	if err != nil {
 		return req, "", err
 	}
-	address := query.Get("address")
+	address := withoutPort(query.Get("address"))
 	name = cmp.Or(query.Get("key"), address)
 	req = d.requestOf(name)
 	switch {
@@ -47,7 +71,7 @@ func (d *Daemon) readLookup(w http.ResponseWriter, r *http.Request) (req keyform
 	case !isAddress(address): // it may be a secret in the wrong place, so the error omits it
 		err = refuse(http.StatusBadRequest, "address is invalid: use an IP address or a network, such as 203.0.113.9")
 	case req.Address != "" && req.Address != address:
-		err = refuse(http.StatusBadRequest, "the key has another address than the parameter address: give only one")
+		err = refuse(http.StatusBadRequest, "the key has another address than the parameter address: give only one, or put an ID that looks like an address in double quotes")
 	default:
 		req.Address = address
 	}

@@ -56,7 +56,7 @@ func choose(name string, all []candidate, matters func(keyState) bool) choice {
 		first := chosen.best[0]
 		chosen.best = chosen.best[:1]
 		chosen.with = filter(all, func(c candidate) bool {
-			return c.together && c.Key != first.Key && (!c.unlikely || anyState(c.state)) && (c.fit >= keyform.Stored) == (first.fit >= keyform.Stored)
+			return c.together && c.Key != first.Key && (c.fit >= keyform.Stored) == (first.fit >= keyform.Stored)
 		})
 	}
 	return chosen
