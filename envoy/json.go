@@ -10,7 +10,6 @@ import (
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/stint-go/stint/internal/text/escape"
 )
@@ -40,7 +39,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	req := new(rlsv3.RateLimitRequest)
 	if err == nil {
-		err = protojson.Unmarshal(body, req)
+		err = unmarshalJSON(body, req)
 	}
 	if err != nil {
 		http.Error(w, "invalid request: "+escape.Line(truncate(err.Error())), http.StatusBadRequest)
@@ -58,7 +57,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	if body, err = protojson.Marshal(res); err != nil {
+	if body, err = marshalJSON(res, modeOf(req)); err != nil {
 		http.Error(w, "encoding the response: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
