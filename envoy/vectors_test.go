@@ -183,7 +183,7 @@ func (v vector) replay(t *testing.T, s *envoy.Service, step int) {
 func flattenJSON(into map[string]string, path string, text []byte) {
 	var object map[string]json.RawMessage
 	var list []json.RawMessage
-	if json.Unmarshal(text, &object) != nil && json.Unmarshal(text, &list) != nil {
+	if json.Unmarshal(text, &object) != nil && json.Unmarshal(text, &list) != nil || string(text) == "[]" {
 		into[path] = string(text)
 	}
 	for name, value := range object {

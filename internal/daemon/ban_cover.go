@@ -55,7 +55,7 @@ func (d *Daemon) banAdvice(n *naming) string {
 	who, anonymous := "the caller is", files
 	if files.Caller == "" && n.isAddress() { // the ban of an address is meant for all of its callers
 		files = files.withAnyCaller()
-		who, anonymous.open = "a caller with a key or ID at this address is", files.open
+		who, anonymous.open = "a caller with another key or ID at this address is", files.open
 	}
 	banned := d.counted(files, n, n.counts)
 	var blocked requests
