@@ -67,14 +67,14 @@ type passwordFacts struct {
 func decidePassword(f *passwordFacts) decision {
 	ceiling := accountOrReserve(f)
 	d := decide(&f.pair, &f.address, ceiling)
-	// A lockout ignores f.repeated (rule 1). Otherwise a guesser who is locked out could still search for
+	// A lockout ignores f.repeated. Otherwise a guesser who is locked out could still search for
 	// the passwords that a neighbor has mistyped.
 	if d.stops() || !f.repeated {
 		return d
 	}
 	// A phone retries an old password every minute. If each retry counted as a guess, it would keep its owner
 	// locked out. So a repeat is refunded in the other counters, and pays in one that denies no other password.
-	// If it were free, anyone could make the service compute slow hashes without limit (rule 2).
+	// If it were free, anyone could make the service compute slow hashes without limit.
 	return decide(&f.pair, &f.address, ceiling, &f.repeats)
 }
 
@@ -90,6 +90,6 @@ func accountOrReserve(f *passwordFacts) *counter {
 	}
 	// 200 addresses keep guessing, and take every event that the account regains. Its owner, at home, must still
 	// get in. The reserve has a limit too, because someone who once had the password can have made any
-	// number of addresses known (rule 2).
+	// number of addresses known.
 	return &f.reserve
 }

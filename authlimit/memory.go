@@ -17,7 +17,7 @@ import (
 const memoryEvents = 1000
 
 // A memory is a set of digests that expire. It is a sliding log with an event for each addition, so the cluster
-// replicates, stores and evicts it like any limit. In doubt, a digest is absent (rule 3).
+// replicates, stores and evicts it like any limit. In doubt, a digest is absent, so that lost data grants no exemption.
 type memory struct {
 	log     budget.Limit
 	limiter *stint.Limiter
