@@ -26,9 +26,9 @@ import (
 	"github.com/stint-go/stint/internal/testkit/sampletest"
 )
 
-// docSnippet returns the YAML block of docs/reference/envoy.md that begins with start.
+// docSnippet returns the YAML block of docs/daemon/envoy.md that begins with start.
 func docSnippet(t *testing.T, start string) string {
-	page, err := os.ReadFile("../docs/reference/envoy.md")
+	page, err := os.ReadFile("../docs/daemon/envoy.md")
 	_, rest, found := strings.Cut(string(page), "```yaml\n"+start)
 	if !found {
 		t.Fatalf("no snippet begins with %q: %v", start, err)

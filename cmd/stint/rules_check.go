@@ -26,7 +26,7 @@ func checkConfigCommand() *cobra.Command {
 as FILE:LINE:COLUMN: FIELD: message. Rules that are valid but probably do not match what you
 meant, such as /users/:id, get a warning that says what to write instead.
 
-A directory is checked as the configuration of stint ratelimit (see docs/reference/envoy.md).
+A directory is checked as the configuration of stint ratelimit (see docs/daemon/envoy.md).
 
 Exit codes: 0 valid, 1 invalid, 2 a file cannot be read.
 
