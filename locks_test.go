@@ -21,7 +21,7 @@ import (
 
 type guideUser struct{}
 
-// A guideService has the three rules of docs/go-service.md, at rates that deny nothing, on a node with a peer.
+// A guideService has the three rules of docs/guide.md, at rates that deny nothing, on a node with a peer.
 type guideService struct {
 	node     *stint.Node
 	handler  http.Handler

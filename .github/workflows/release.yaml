@@ -1,3 +1,19 @@
+# This workflow passes actionlint, but has never run, because no tag exists yet. After its first run:
+#
+# 1. Make the image public, in its package settings on GitHub, because an organization's new package can be private.
+#    Check that you can pull the image without logging in.
+# 2. Put the image's name and tag in deploy/helm/stint/values.yaml, and after -t in the comment in
+#    deploy/docker/Dockerfile. A test checks that the two agree. Then run make manifests.
+# 3. Add a step to "Publish a version" in docs/internals/releasing.md, so that later releases update the tag in both files.
+# 4. Update that page, docs/daemon/README.md and the changelog, which say that there are no tags, archives or image.
+# 5. Check that go get github.com/stint-go/stint@latest works on a machine without a clone. Replace the replace commands
+#    with go get in docs/installing.md, the README, docs/guide.md and docs/costs.md, and install the command with
+#    go install and @latest. Tell users how to drop their replace lines, and adapt .ci/install, which runs those commands.
+# 6. Remove the advice to vendor from docs/guide.md, docs/reference/platforms.md and deploy/embedded/Dockerfile.
+# 7. Enable private vulnerability reporting, and name it under "Reporting a vulnerability" in SECURITY.md.
+# 8. Delete TestNoLinksToTheModulePath. Link the API to pkg.go.dev, and give the Helm chart a home and the systemd unit a
+#    Documentation address. The $id in rules/schema.json is a name that nothing fetches, so it stays.
+# 9. Delete this comment.
 name: Release
 
 on:

@@ -18,7 +18,7 @@ import (
 	"github.com/stint-go/stint/xrate"
 )
 
-// A recipe returns a limiter of n requests per minute. test/manual checks that the page has the same code.
+// A recipe returns a limiter of n requests per minute. test/manual checks that docs/switching.md or examples/switching has the same code.
 type recipe func(t testing.TB, node *stint.Node, name string, n int) allow
 
 // clientIP is the key of docs/proxies.md.

@@ -13,16 +13,16 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// The page's counterparts of ulule's methods give ulule's answers. One more counterpart is not on the page:
+// The example's counterparts of ulule's methods give ulule's answers. One more counterpart is not in the example:
 // the Reached of ulule's Peek means that the count is already above the limit. In Stint, Charge can
 // take a count above the limit, and !PeekN(key, 0).OK then reports it. The OK of Charge's own result
 // says whether one more request would be allowed.
 func TestUluleMethods(t *testing.T) {
-	page, err := os.ReadFile("../../docs/switching.md")
+	page, err := os.ReadFile("../../examples/switching/ulule.go")
 	must(t, err)
-	advice := regexp.MustCompile("`Increment` becomes? `(?:Limiter.)?(Take|Charge)`").FindSubmatch(page)
+	advice := regexp.MustCompile("Increment becomes? (Take|Charge)").FindSubmatch(page)
 	if advice == nil {
-		t.Fatal("the page names no counterpart of Increment")
+		t.Fatal("the example names no counterpart of Increment")
 	}
 	decide := (*stint.Limiter).Take
 	if string(advice[1]) == "Charge" {

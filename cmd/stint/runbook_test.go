@@ -18,6 +18,7 @@ var runbookDrills = map[string][]func(*drill){
 	"Correct an amount":                 {drillCorrect},
 	"Unlock a login":                    loginDrills(),
 	"Raise a quota for a while":         {drillRemoveRaise, drillRaiseExpires, drillRaise, drillRaiseWithWrongPeriod},
+	"Slow a caller":                     {drillSlow},
 	"Block a caller":                    {drillBlock},
 	"Find heavy callers":                {drillHeavyCallers},
 	"Stop a rotating crawler":           {drillCrawler},
@@ -174,6 +175,18 @@ func drillRaiseWithWrongPeriod(d *drill) {
 		d.follow("--remove")
 	}
 	d.exhaust(paidQuota - 1000)
+}
+
+func drillSlow(d *drill) {
+	d.expectQuiet(d.run(true, d.command("override")))
+	if d.plans != "tiers" { // only there does a request cost 250 under the limit user too
+		d.run(true, "charge --limit user --key acme --n 498")
+	}
+	d.expect("acme", 200, 200, 429)
+	d.expect("globex", 200)
+
+	time.Sleep(61 * time.Minute)
+	d.exhaust(paidQuota - 2*requestCost)
 }
 
 func drillBlock(d *drill) {

@@ -81,7 +81,7 @@ job "api" {
         INTERNAL_ADDR = ":${NOMAD_PORT_internal}"
 
         # This job has no load balancer. Before you add one, replace none with its networks,
-        # such as 10.0.0.0/8, or all its clients share one budget. examples/guide names its proxies in its code instead.
+        # such as 10.0.0.0/8, or all its clients share one budget.
         TRUSTED_PROXIES = "none"
 
         # A restarted task keeps its allocation's ID, so its peers free what they kept for the crashed process.

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"net"
-	"os"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -61,19 +59,4 @@ func TestStopRefundsCutOffCalls(t *testing.T) {
 	stop(server, nodes[0], 10*time.Millisecond)
 	callers.Wait()
 	testkit.Eventually(t, 10*time.Second, "the peer has the refunds", func() bool { return used() == 0 })
-}
-
-func TestManualHasStop(t *testing.T) {
-	var texts [2]string
-	for i, file := range []string{"main.go", "../../docs/reference/grpc.md"} {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, rest, _ := strings.Cut(string(text), "\nfunc stop(")
-		texts[i], _, _ = strings.Cut(rest, "\n}\n")
-	}
-	if texts[0] == "" || texts[0] != texts[1] {
-		t.Errorf("the example has %q, and the manual %q", texts[0], texts[1])
-	}
 }

@@ -232,16 +232,23 @@ func serverFor(h http.Handler) func() server {
 	return func() server { return &http.Server{Handler: h} }
 }
 
-// manualNginx returns the two configurations in docs/reference/platforms.md.
+// manualNginx returns the site in docs/guide.md, with the addresses that behindNginx replaces, and the map in docs/proxies.md.
 func manualNginx(t *testing.T) (site, upgradeMap string) {
 	proxytest.Have(t, "nginx")
-	page, err := os.ReadFile("../../docs/reference/platforms.md")
-	must(err)
-	blocks := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(blocks) != 2 {
-		t.Fatalf("the page has %d configurations, want 2", len(blocks))
+	configuration := func(name string) string {
+		page, err := os.ReadFile("../../docs/" + name)
+		must(err)
+		blocks := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+		if len(blocks) != 1 {
+			t.Fatalf("%s has %d configurations, want 1", name, len(blocks))
+		}
+		return blocks[0][1]
 	}
-	return blocks[0][1], blocks[1][1]
+	site = replaced(t, configuration("guide.md"), "listen 127.0.0.1:8080", "listen 80")
+	for i := range 3 {
+		site = replaced(t, site, fmt.Sprint("127.0.0.1:808", i+1), fmt.Sprintf("10.0.0.%d:8080", i+1))
+	}
+	return site, configuration("proxies.md")
 }
 
 // withWebSockets returns the manual's site as the page describes it for a site that already has WebSockets.

@@ -20,7 +20,7 @@ import (
 	"github.com/stint-go/stint/stores"
 )
 
-// echoWithStore is the code of docs/switching.md.
+// echoWithStore is the code of examples/switching/echo.go.
 func echoWithStore(node *stint.Node, name string, perSecond float64, burst int) http.Handler {
 	e := echo.New()
 	// was middleware.NewRateLimiterMemoryStoreWithConfig(…)

@@ -71,16 +71,17 @@ type guideService struct {
 }
 
 // startGuideWith adds the switch's code to the guide's service, and starts it. The service has probes of its own,
-// which it exempts as docs/deploying.md says, and a limit per client that the test can use up.
+// which it exempts as docs/guide.md says, and a limit per client that the test can use up.
 func startGuideWith(t *testing.T, switchCode string) *guideService {
 	program := replace(t, read(t, "../../examples/guide/main.go"),
 		`"syscall"`, `"sync/atomic"; "syscall"`,
 		"withProbes(public)", "public",
 		`mux.Handle("/api/",`, `mux.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {}); mux.Handle("/api/",`,
-		"perClient := httplimit.Must(node, httplimit.Options{",
-		`perClient := httplimit.Must(node, withSwitch(httplimit.Options{Skip: func(r *http.Request) bool { return r.URL.Path == "/readyz" }, `,
-		"stint.PerMinute(20_000).WithName(\"client\"), Key: clientIP},\n\t}})",
-		"stint.PerDay(1000).WithName(\"client\"), Key: clientIP},\n\t}}))",
+		`httplimit.PerClient(stint.PerMinute(20_000).WithName("client"), proxies)`,
+		`withSwitch(httplimit.Options{
+			Rules: httplimit.PerClient(stint.PerDay(1000).WithName("client"), proxies).Rules,
+			Skip:  func(r *http.Request) bool { return r.URL.Path == "/readyz" },
+		})`,
 		"httplimit.Options{Rules: []httplimit.Rule{requests, exports, quota}}",
 		"withSwitch(httplimit.Options{Rules: []httplimit.Rule{requests, exports, quota}})",
 		`mux.Handle("/debug/stint/", page)`,

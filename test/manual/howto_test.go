@@ -18,6 +18,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -75,10 +76,23 @@ func TestGoBlocksAreInThisFile(t *testing.T) {
 	}
 }
 
-// The code runs in the modules that have the other libraries.
+// The code of the page and of examples/switching runs in the modules that have the other libraries.
 func TestSwitchingBlocksAreTested(t *testing.T) {
 	source := words(read(t, "../../bench/switching/recipes_test.go") + read(t, "../adapters/stores_test.go") + read(t, "../adapters/switching_test.go"))
-	for _, code := range blocks(t, "switching.md", "go") {
+	recipes := blocks(t, "switching.md", "go")
+	files, err := filepath.Glob("../../examples/switching/*.go")
+	must(t, err)
+	untilReturn := regexp.MustCompile(`(?ms)^func [^\n]*\n(.*?)^\treturn `)
+	for _, file := range files {
+		functions := untilReturn.FindAllStringSubmatch(read(t, file), -1)
+		if len(functions) == 0 && filepath.Base(file) != "doc.go" {
+			t.Errorf("%s has no recipe", file)
+		}
+		for _, m := range functions {
+			recipes = append(recipes, m[1])
+		}
+	}
+	for _, code := range recipes {
 		if !strings.Contains(source, words(code)) {
 			t.Errorf("no test runs this block:\n%s", code)
 		}

@@ -150,7 +150,7 @@ func (p *replicaProcess) stop(crash bool) {
 	}
 }
 
-// runReplica runs the client, user and quota rules of docs/go-service.md, on commands from its input.
+// runReplica runs the client, user and quota rules of docs/guide.md, on commands from its input.
 func runReplica(settings []string) {
 	cfg := stint.Config{Bind: "127.0.0.1:0", Join: strings.Fields(settings[2]), ClusterKeys: [][]byte{[]byte(strings.Repeat("key!", 8))}, Logger: slog.Default()}
 	memory := capacity.Read()

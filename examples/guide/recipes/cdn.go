@@ -10,6 +10,15 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
+// AddressBehindLoadBalancer returns the key of a client's address, for use in any number of rules.
+func AddressBehindLoadBalancer() (httplimit.Key, error) {
+	proxies := httplimit.AddressOptions{
+		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, // your load balancer's networks
+	}
+	clientIP, err := httplimit.Address(proxies)
+	return clientIP, err
+}
+
 // LimitBehindCDN limits each client of a service behind Cloudflare and a load balancer.
 // Cloudflare must add secret to every request, in the header X-Origin-Secret.
 func LimitBehindCDN(node *stint.Node, secret string, mux http.Handler) (http.Handler, error) {

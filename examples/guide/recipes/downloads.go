@@ -9,6 +9,15 @@ import (
 	"github.com/stint-go/stint/iolimit"
 )
 
+// throttled slows the responses of any handler, such as [http.FileServer] or a reverse proxy. With
+//
+//	speed := node.Limiter(stint.PerSecond(1_000_000).WithName("downloads"))
+//
+// and the user as the key, all of a user's downloads share one megabyte per second.
+//
+// Middleware that recovers from panics must pass on [http.ErrAbortHandler]. An HTTP server's WriteTimeout and ReadTimeout
+// cut off a slowed transfer, so extend them with [http.ResponseController]. For slowed uploads, also raise nginx's
+// proxy_read_timeout.
 func throttled(next http.Handler, speed *stint.Limiter, key func(*http.Request) string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		slow := &slowResponse{ResponseWriter: w, body: iolimit.NewWriter(r.Context(), w, speed, key(r))}

@@ -16,8 +16,6 @@ import (
 	"github.com/stint-go/stint/internal/testkit/sampletest"
 )
 
-// This file checks "Limit bandwidth" in docs/reference/limits.md.
-
 // download fits in the burst, so that the tests with real connections do not wait.
 var download = bytes.Repeat([]byte("0123456789"), 50_000)
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// "Behind a front end that renders on the server" in docs/reference/platforms.md.
+// "Behind a front end that renders on the server" in docs/proxies.md.
 func TestFrontEnd(t *testing.T) {
 	nothing := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	call := func(service http.Handler, headers ...string) *httptest.ResponseRecorder {

@@ -14,7 +14,12 @@ import (
 	"github.com/stint-go/stint/metrics"
 )
 
-// Instrument makes options annotate spans, and returns the option that exports node's metrics.
+// Instrument makes options add each decision to the request's span, and returns the option that exports node's metrics
+// through OpenTelemetry's Prometheus bridge. Mount otelhttp outside the limiter, so that the span exists when Observe runs.
+//
+// Give each replica its own service.instance.id, or their metrics merge into one series. If you use Stint's alerts and the
+// Collector's prometheus exporter, set its send_timestamps, or a deploy can fire StintClusterSplit. StintDown works only if
+// Prometheus scrapes the replicas.
 //
 // Calls to a daemon through package client appear in no request's trace, because one call can serve several requests.
 func Instrument(node *stint.Node, options *httplimit.Options) metric.ReaderOption {
