@@ -178,7 +178,7 @@ func drillRaiseWithWrongPeriod(d *drill) {
 }
 
 func drillSlow(d *drill) {
-	d.expectQuiet(d.run(true, d.command("override")))
+	d.follow("override", "temporary override set", "is below the key's plan")
 	if d.plans != "tiers" { // only there does a request cost 250 under the limit user too
 		d.run(true, "charge --limit user --key acme --n 498")
 	}
