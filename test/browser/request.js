@@ -108,6 +108,18 @@ test('after a change, the new headline is beside the button, and its limit is se
   await page.setViewportSize({ width: 1280, height: 800 });
 });
 
+test('a limit that the operator has chosen stays selected, if it has denied nothing', async () => {
+  assert.equal(await send('initech', { path: '/export', count: 2 }), 429);
+  assert.match(await headlineOf('initech', HOME), /Denied on \/export/);
+  await page.locator('#result').getByRole('button', { name: 'day' }).click();
+  assert.match(await change('Reset usage'), /in day.*\nDenied on \/export/);
+  assert.equal(await textOf('#result-limit'), 'day');
+  await change('Ban');
+  assert.equal(await send('initech'), 429);
+  await change('Unban');
+  assert.equal(await send('initech'), 200);
+});
+
 test('the advice for the ban of an address holds for callers with a key', async () => {
   const address = '192.0.2.88';
   await headlineOf('', address);
