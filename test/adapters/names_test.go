@@ -167,6 +167,9 @@ type namedCase struct {
 	name    string // what the operator types
 }
 
+// countedByFallback lists the cases whose caller counts by its address only because it sends no key.
+var countedByFallback = []string{"Or, second", "Or, IPv6", "Or of three", "Gin anonymous", "gRPC anonymous", "rules anonymous"}
+
 func namedCases() []namedCase {
 	ip, user, token := httplimit.Key{}, httplimit.Value(userID{}), httplimit.Header("X-Api-Key")
 	email := httplimit.JSONField("login", "email").Folded()
@@ -310,7 +313,12 @@ func checkNames(t *testing.T, nodes []*stint.Node, l stint.Limit, c namedCase, r
 			body[pair[0].(string)] = pair[1]
 		}
 		var got api.Subject
-		if o.call("/v1/"+operation, body, &got); got.Unchanged || got.Warning != "" {
+		o.call("/v1/"+operation, body, &got)
+		warnsRightly := got.Warning == ""
+		if operation == "ban" && slices.Contains(countedByFallback, c.about) {
+			warnsRightly = strings.HasPrefix(got.Warning, "a caller with another key or ID at this address is not banned")
+		}
+		if got.Unchanged || !warnsRightly {
 			t.Errorf("%s of %s: %+v", operation, name, got)
 		}
 		replicate()
