@@ -87,6 +87,17 @@ func withoutCopies(bans []keyform.Ban) []keyform.Ban {
 	})
 }
 
+// banRows returns the n newest bans that are no copies.
+func (d *Daemon) banRows(n int) []keyform.Ban {
+	for size := n; ; size *= 2 {
+		stored := d.forms.Bans(size)
+		isAll := len(stored) < size
+		if rows := withoutCopies(stored); isAll || len(rows) >= n {
+			return rows[:min(n, len(rows))]
+		}
+	}
+}
+
 // networkOfHeader returns the key of the IPv6 client whose address is the header's text in key, or "". The ban of that
 // address covers both.
 func networkOfHeader(key string) string {

@@ -105,7 +105,7 @@ func (d *Daemon) counted(files cases, n *naming, match func(keyform.Take) bool) 
 	for _, use := range n.uses {
 		// A limit by caller counts an address only for anonymous requests.
 		file := files.byFile[use.Rules]
-		notAsCaller := files.Caller != "" && n.name == files.Address && (file.Names || use.Rules == nil && n.isAddress())
+		notAsCaller := files.Caller != "" && fallbackValue(n.name) == files.Address && (file.Names || use.Rules == nil && n.isAddress())
 		if notAsCaller && use.Rules == nil && !use.Form.Is(keyform.Address) {
 			continue
 		}

@@ -29,12 +29,22 @@ func withoutPort(text string) string {
 	return text
 }
 
+// fallbackValue returns the value in a listed key of the last alternative of an Or, such as 2:192.0.2.1, or else name.
+func fallbackValue(name string) string {
+	for strings.HasPrefix(name, "2:") {
+		name = name[len("2:"):]
+	}
+	return name
+}
+
 // requestOf reads a name as a caller, an address, or both in either order. A comma may follow the first.
 func (d *Daemon) requestOf(name string) keyform.Request {
 	r := keyform.Request{Caller: name, InProgram: d.embedded}
 	first, rest := keyform.CutPair(name)
 	first = strings.TrimSuffix(first, ",")
-	switch {
+	switch fallback := fallbackValue(name); {
+	case isAddress(fallback):
+		r.Caller, r.Address = "", fallback
 	case isAddress(withoutPort(name)):
 		r.Caller, r.Address = "", withoutPort(name)
 	case rest == "" || d.isKnownCaller(name):
