@@ -87,9 +87,6 @@ func (k *Keeper) attempt(ctx context.Context, r *renewal, key string, from, to *
 			r.until = time.Now().Add(LowerInterval)
 			return
 		}
-		if err == nil && !k.isolated { // at MaxOverrides, the flag would not fit, and each replica would reset the key
-			err = k.node.SetRenewed(ctx, k.name, key, time.Nanosecond)
-		}
 		if err == nil && usage.Used > 0 {
 			_, err = k.limiter.Reset(ctx, key)
 		}
