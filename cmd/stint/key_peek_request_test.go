@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json/v2"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/stinttest"
 )
 
@@ -62,6 +64,18 @@ func TestPeekTakesAnAddress(t *testing.T) {
 	o.expect("acme", 200)
 }
 
+func TestPeekOfAnAddressWithAPort(t *testing.T) {
+	o := onCallWithFile(t, "caller: [user, address]\nlimits: {api: 1/h}\nroutes: {default: api}", httplimit.Options{})
+	o.expect("", 200, 429) // from 192.0.2.1
+	o.run(true, "peek --key 192.0.2.1:4711", "Denied", `"api"`)
+
+	// A program can also use a server's address and port as a key.
+	for server, limit := range map[string]stint.Limit{"10.0.0.1:5432": stint.PerHour(1).WithName("api"), "10.0.0.2:5432": stint.PerHour(1).WithName("queries")} {
+		o.node.Allow(server, limit)
+		o.run(true, "peek --key "+server, server, limit.Name, "1 of 1")
+	}
+}
+
 func TestOneBanIsOneRow(t *testing.T) {
 	const file = "caller: [secret X-Api-Key, user, address]\nlimits: {api: {limit: 9/h, overrides: {acme: 20/h}}}\nroutes: {default: api}"
 	for key, listed := range map[string]string{"192.0.2.77": "192.0.2.77", "2001:db8::7": "2001:db8::/64", `"acme"`: `"acme"`} {
@@ -69,6 +83,15 @@ func TestOneBanIsOneRow(t *testing.T) {
 		o.run(true, "ban --limit api --for 1h --key "+key)
 		if out := o.run(true, "bans --json"); strings.Count(out, `"key"`) != 1 || !strings.Contains(out, strings.Trim(listed, `"`)) {
 			t.Errorf("%s: want one row: %s", key, out)
+		}
+		var short api.BansResponse
+		resp, err := http.Get(o.server + "/v1/bans?n=1")
+		if err == nil {
+			err = json.UnmarshalRead(resp.Body, &short)
+			resp.Body.Close()
+		}
+		if err != nil || len(short.Bans) != 1 || short.Bans[0].Limit != "api" || !strings.Contains(short.Bans[0].Key, strings.Trim(listed, `"`)) {
+			t.Errorf("%s: the shortest list is %+v, %v, want the same row", key, short, err)
 		}
 		o.run(true, "unban --limit api --key "+listed)
 		if bans := o.node.Bans(); len(bans) > 0 {

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"math"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -89,10 +90,12 @@ func withoutCopies(bans []keyform.Ban) []keyform.Ban {
 
 // banRows returns the n newest bans that are no copies.
 func (d *Daemon) banRows(n int) []keyform.Ban {
-	for size := n; ; size *= 2 {
+	const mostCopies = 8 // of one action; the last rows read can be copies of a ban that was not read
+	wanted := min(n, math.MaxInt-mostCopies) + mostCopies
+	for size := wanted; ; size *= 2 {
 		stored := d.forms.Bans(size)
 		isAll := len(stored) < size
-		if rows := withoutCopies(stored); isAll || len(rows) >= n {
+		if rows := withoutCopies(stored); isAll || len(rows) >= wanted {
 			return rows[:min(n, len(rows))]
 		}
 	}

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict';
 import { beforeEach, test } from 'node:test';
 import { errors, eventually, lookUp, page, press, screenshots, shows } from './driver.js';
 
-/** @type {{proxy: string, service: string, servicePage: string}} */
-const { proxy, service, servicePage } = JSON.parse(process.argv[2] ?? '');
+/** @type {{proxy: string, service: string, servicePage: string, fallback: string, fallbackPage: string}} */
+const { proxy, service, servicePage, fallback, fallbackPage } = JSON.parse(process.argv[2] ?? '');
 const HOME = '192.0.2.1';
 page.on('dialog', (dialog) => dialog.accept());
 beforeEach(() => page.goto(`${proxy}/ui/`));
@@ -88,6 +88,29 @@ test('the ban of an address is one row, which one Unban removes', async () => {
   assert.match(await change('Unban'), /^Ban lifted/);
   assert.equal(await send('', { address }), 200);
   await shows('#bans', /^0$/);
+});
+
+test('a change reaches the caller, however its address was pasted', async () => {
+  const address = '192.0.2.66';
+  for (const [caller = '', typed = ''] of [['', `${address}:4711`], ['pasted', `pasted, ${address}`], ['pasted', `${address}:4711, pasted`]]) {
+    assert.equal(await send(caller, { address, count: 21 }), 429);
+    assert.match(await headlineOf(typed), /^bad: Denied/);
+    assert.match(await change('Reset usage'), /\nAllowed/);
+    assert.equal(await send(caller, { address }), 200, typed);
+  }
+});
+
+test('the listed key of an anonymous caller can be banned and unbanned', async () => {
+  assert.equal((await fetch(fallback)).status, 200);
+  await page.goto(fallbackPage);
+  await headlineOf('2:127.0.0.1');
+  await change('Ban');
+  assert.equal((await fetch(fallback)).status, 429);
+  await page.reload();
+  await page.locator('#ban-list .key').press('Enter');
+  await page.locator('#result:focus').waitFor();
+  assert.match(await change('Unban'), /^Ban lifted/);
+  assert.equal((await fetch(fallback)).status, 200);
 });
 
 test('after a change, the new headline is beside the button, and its limit is selected', async () => {
