@@ -201,6 +201,30 @@ func TestBurstThatOneLimitDeniesCausesNoBanOrLongWait(t *testing.T) {
 	})
 }
 
+// A replica that shares only Redis has not seen the other replicas' calls, so two limits of one size seem to have equal room.
+func TestLimitThatSeemsToHaveEqualRoomCausesNoBanOrLongWait(t *testing.T) {
+	perMinute, daily := stint.PerMinute(10), stint.PerDay(10).WithAlgorithm(stint.FixedWindow)
+	banning := perMinute.WithBan(10 * time.Minute)
+	eachBurstSetUp(t, func(r *nodetest.Rig, setUp burstSetUp, nodes []*stint.Node) {
+		id := 0
+		for _, limits := range [][2]stint.Limit{{perMinute, banning}, {perMinute, daily}, {daily, banning}} {
+			for used := range 2 { // the index of the rule that is half used up
+				id++
+				rules := []burstRule{{limit: limits[used], by: "user"}, {limit: limits[1-used], by: "address"}}
+				rules[used].used = 5
+				elsewhere := newBurstService(r, nodes[1:], rules, id, setUp.strict)
+				s := newBurstService(r, nodes[:1], rules, id, setUp.strict)
+				r.Sync()
+				elsewhere.use()
+				r.Sync()
+				if s.burst(); s.allowed != 5 || s.hasBan() || s.longestWait > limits[0].Per {
+					r.Errorf("%+v: got %+v, want 5 calls, no ban and no wait under the other rule", rules, s.burstOutcome)
+				}
+			}
+		}
+	})
+}
+
 // randomBurstRules returns two to four rules, of which the first has a ban.
 func randomBurstRules(random *rand.Rand) (rules []burstRule) {
 	pick := func(values ...int64) int64 { return values[random.IntN(len(values))] }

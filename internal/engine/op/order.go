@@ -1,6 +1,9 @@
 package op
 
-import "cmp"
+import (
+	"cmp"
+	"time"
+)
 
 // This file has the order in which a TakeAll decides its keys, whether owners, the store or memory count them:
 //
@@ -12,32 +15,52 @@ import "cmp"
 // passes only 10 calls on, for which every other key has room.
 //
 // The room is that in this node's table, which can lack its peers' latest takes. Two keys whose rooms are nearly equal
-// can therefore still decide in the wrong order.
+// can therefore still decide in the wrong order. If they seem equal, the key whose denial does less harm decides first.
 
-// SetRoom sets the Room of the last of items, which has the given events left. The takes of one key are decided
-// together, so it gives them all the least of their rooms.
-func SetRoom(items []Item, left int64) {
+// A Harm is what a denial does to the caller.
+type Harm uint8
+
+const (
+	ShortWait Harm = iota
+	LongWait       // usage counts for an hour or more
+	Banning
+)
+
+// HarmOf returns the Harm of a limit under which usage counts for the given time.
+func HarmOf(counts time.Duration, bans bool) Harm {
+	switch {
+	case bans:
+		return Banning
+	case counts >= time.Hour:
+		return LongWait
+	}
+	return ShortWait
+}
+
+// SetOrder sets the Room and Harm of the last of items, which has the given events left. The takes of one key are decided
+// together, so it gives them all the least of their rooms, and the greatest of their harms.
+func SetOrder(items []Item, left int64, harm Harm) {
 	last := &items[len(items)-1]
-	last.Room = left / last.Total
+	last.Room, last.Harm = left/last.Total, harm
 	for i := 0; last.Route != Memory && i < len(items)-1; i++ {
 		if other := &items[i]; other.Route == last.Route && other.Req.Key == last.Req.Key {
-			last.Room = min(last.Room, other.Room)
-			other.Room = last.Room
+			last.Room, last.Harm = min(last.Room, other.Room), max(last.Harm, other.Harm)
+			other.Room, other.Harm = last.Room, last.Harm
 		}
 	}
 }
 
-// CompareRoom is negative if a decides before b, and 0 if either may.
-func CompareRoom(a, b *Item) int { return cmp.Compare(a.Room, b.Room) }
+// Compare is negative if a decides before b, and 0 if either may.
+func Compare(a, b *Item) int { return cmp.Or(cmp.Compare(a.Room, b.Room), cmp.Compare(a.Harm, b.Harm)) }
 
-// tieRank orders the routes of keys with equal room. An owner spares the store a call, and memory spares nobody a refund.
+// tieRank orders the routes of keys that compare equal. An owner spares the store a call, and memory spares nobody a refund.
 var tieRank = [...]int{Owner: 0, Store: 1, Memory: 2}
 
 // FirstRoute returns the route of the item that decides first.
 func FirstRoute(items []Item) Route {
 	first := &items[0]
 	for i := range items {
-		if item := &items[i]; cmp.Or(CompareRoom(item, first), tieRank[item.Route]-tieRank[first.Route]) < 0 {
+		if item := &items[i]; cmp.Or(Compare(item, first), tieRank[item.Route]-tieRank[first.Route]) < 0 {
 			first = item
 		}
 	}
