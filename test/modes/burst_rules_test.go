@@ -201,6 +201,33 @@ func TestBurstThatOneLimitDeniesCausesNoBanOrLongWait(t *testing.T) {
 	})
 }
 
+// One burst of this bucket refills in less than an hour, but its next event takes 14 minutes.
+func TestBurstCausesNoWaitUnderADailyBucketWithASmallBurst(t *testing.T) {
+	rules := []burstRule{{limit: stint.Limit{Events: 100, Per: 24 * time.Hour, Burst: 4}, by: "address"}, {limit: stint.PerSecond(2), by: "user"}}
+	eachBurstSetUp(t, func(r *nodetest.Rig, setUp burstSetUp, nodes []*stint.Node) {
+		s := newBurstService(r, nodes[:1], rules, 0, setUp.strict)
+		r.Sync()
+		if s.burst(); s.allowed != 2 || s.longestWait > time.Second {
+			r.Errorf("got %+v, want 2 calls and a short wait", s.burstOutcome)
+		}
+	})
+}
+
+// The store can have less room than a replica sees, and the replica's own memory cannot.
+func TestBurstThatRedisDeniesOccupiesNoCommonLimitInMemory(t *testing.T) {
+	redis := redistest.Start(t).VirtualClient()
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		userOnly := burstSetUp{strict: func(rule int) bool { return rule == 1 }}
+		nodes := userOnly.open(r, redis)
+		rules := []burstRule{{limit: stint.PerMinute(10), by: "everyone"}, {limit: stint.PerMinute(10).WithBan(time.Hour), by: "user", used: 9}}
+		newBurstService(r, nodes[1:], rules, 0, userOnly.strict).use()
+		s := newBurstService(r, nodes[:1], rules, 0, userOnly.strict)
+		if s.burst(); s.allowed != 1 || s.bystandersDenied > 0 {
+			r.Errorf("got %+v, want 1 call and no denied bystander", s.burstOutcome)
+		}
+	})
+}
+
 // A replica that shares only Redis has not seen the other replicas' calls, so two limits of one size seem to have equal room.
 func TestLimitThatSeemsToHaveEqualRoomCausesNoBanOrLongWait(t *testing.T) {
 	perMinute, daily := stint.PerMinute(10), stint.PerDay(10).WithAlgorithm(stint.FixedWindow)

@@ -22,16 +22,16 @@ type Harm uint8
 
 const (
 	ShortWait Harm = iota
-	LongWait       // usage counts for an hour or more
+	LongWait       // under a period of an hour or more
 	Banning
 )
 
-// HarmOf returns the Harm of a limit under which usage counts for the given time.
-func HarmOf(counts time.Duration, bans bool) Harm {
+// HarmOf returns the Harm of a limit with the given period.
+func HarmOf(period time.Duration, bans bool) Harm {
 	switch {
 	case bans:
 		return Banning
-	case counts >= time.Hour:
+	case period >= time.Hour:
 		return LongWait
 	}
 	return ShortWait
@@ -53,14 +53,15 @@ func SetOrder(items []Item, left int64, harm Harm) {
 // Compare is negative if a decides before b, and 0 if either may.
 func Compare(a, b *Item) int { return cmp.Or(cmp.Compare(a.Room, b.Room), cmp.Compare(a.Harm, b.Harm)) }
 
-// tieRank orders the routes of keys that compare equal. An owner spares the store a call, and memory spares nobody a refund.
+// tieRank orders the routes of keys with equal room, whatever their harm. An owner spares the store a call. Memory spares
+// nobody a refund, and its keys never have less room than they seem to.
 var tieRank = [...]int{Owner: 0, Store: 1, Memory: 2}
 
 // FirstRoute returns the route of the item that decides first.
 func FirstRoute(items []Item) Route {
 	first := &items[0]
 	for i := range items {
-		if item := &items[i]; cmp.Or(Compare(item, first), tieRank[item.Route]-tieRank[first.Route]) < 0 {
+		if item := &items[i]; cmp.Or(cmp.Compare(item.Room, first.Room), tieRank[item.Route]-tieRank[first.Route]) < 0 {
 			first = item
 		}
 	}
