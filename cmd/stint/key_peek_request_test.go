@@ -74,6 +74,16 @@ func TestPeekOfAnAddressWithAPort(t *testing.T) {
 		o.node.Allow(server, limit)
 		o.run(true, "peek --key "+server, server, limit.Name, "1 of 1")
 	}
+
+	o.node.Allow("[fe80::1%eth0]:80", stint.PerHour(1).WithName("api"))
+	o.run(true, "peek --key [fe80::1%eth0]:80", "1 of 1")
+
+	node := stinttest.Node(t)
+	byTarget := httplimit.Rule{Limit: stint.PerHour(1).WithName("targets"), Key: httplimit.KeyFunc(false, func(r *http.Request) (string, bool) { return r.Host, true })}
+	o = onCallAt(t, node, nil, httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{byTarget}}))
+	if out := o.run(true, "peek --json --key 10.0.0.3:5432"); !strings.Contains(out, "10.0.0.3:5432") {
+		t.Errorf("an idle key of a rule that counts no addresses has lost its port: %s", out)
+	}
 }
 
 func TestOneBanIsOneRow(t *testing.T) {

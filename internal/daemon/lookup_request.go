@@ -37,6 +37,20 @@ func fallbackValue(name string) string {
 	return name
 }
 
+// leadingAddress returns the first value of name if that is an address, and otherwise "".
+func leadingAddress(name string) string {
+	first, _ := keyform.CutPair(name)
+	if address := withoutPort(strings.TrimSuffix(first, ",")); isAddress(address) {
+		return address
+	}
+	return ""
+}
+
+// readsAsAddress reports whether a limit can count a request by the given address.
+func (d *Daemon) readsAsAddress(limit, address string, uses []keyform.Use) bool {
+	return slices.ContainsFunc(d.candidates(limit, address, uses), func(c candidate) bool { return c.fit > keyform.Loose })
+}
+
 // requestOf reads a name as a caller, an address, or both in either order. A comma may follow the first.
 func (d *Daemon) requestOf(name string) keyform.Request {
 	r := keyform.Request{Caller: name, InProgram: d.embedded}
@@ -48,8 +62,8 @@ func (d *Daemon) requestOf(name string) keyform.Request {
 	case isAddress(withoutPort(name)):
 		r.Caller, r.Address = "", withoutPort(name)
 	case rest == "" || d.isKnownCaller(name):
-	case isAddress(withoutPort(first)):
-		r.Caller, r.Address = rest, withoutPort(first)
+	case leadingAddress(name) != "":
+		r.Caller, r.Address = rest, leadingAddress(name)
 	case isAddress(withoutPort(rest)):
 		r.Caller, r.Address = first, withoutPort(rest)
 	}

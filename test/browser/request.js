@@ -92,7 +92,7 @@ test('the ban of an address is one row, which one Unban removes', async () => {
 
 test('a change reaches the caller, however its address was pasted', async () => {
   const address = '192.0.2.66';
-  for (const [caller = '', typed = ''] of [['', `${address}:4711`], ['pasted', `pasted, ${address}`], ['pasted', `${address}:4711, pasted`]]) {
+  for (const [caller = '', typed = ''] of [['', `${address}:4711`], ['pasted', `pasted, ${address}`], ['pasted', `${address}:4711, pasted`], ['sk_pasted', '[2001:DB8:0::1]:443 sk_pasted']]) {
     assert.equal(await send(caller, { address, count: 21 }), 429);
     assert.match(await headlineOf(typed), /^bad: Denied/);
     assert.match(await change('Reset usage'), /\nAllowed/);
