@@ -21,9 +21,9 @@ import (
 type Harm uint8
 
 const (
-	ShortWait Harm = iota
-	LongWait       // under a period of an hour or more
-	Banning
+	ShortWait Harm = iota // under a period of less than an hour
+	LongWait              // under a period of an hour or more
+	Banning               // under a limit with a ban
 )
 
 // HarmOf returns the Harm of a limit with the given period.
