@@ -23,12 +23,12 @@ const (
 
 // exhausted returns an error if the key has no room for n bytes within maxSilence, nor for the caller's
 // want within maxPace. It also returns the bytes that the key has left.
-func (a *account) exhausted(ctx context.Context, n, want int) (left int, err error) {
-	d, err := a.limiter.PeekContext(ctx, a.key, int64(n))
+func (m *meter) exhausted(ctx context.Context, n, want int) (left int, err error) {
+	d, err := m.limiter.PeekContext(ctx, m.key, int64(n))
 	if err != nil || d.RetryAfter <= maxSilence || d.RetryAfter == stint.Never {
 		return 0, nil // the wait itself reports a failure or a block
 	}
-	if small, err := a.limiter.PeekContext(ctx, a.key, int64(min(want, n))); err != nil || small.RetryAfter <= maxPace {
+	if small, err := m.limiter.PeekContext(ctx, m.key, int64(min(want, n))); err != nil || small.RetryAfter <= maxPace {
 		return 0, nil
 	}
 	return int(min(d.Remaining, int64(n))), &stint.WaitError{Wait: d.RetryAfter}
@@ -43,7 +43,7 @@ func (m *meter) waitUnlessExhausted(n int) error {
 	probe, want := m.probe, m.want
 	watch := time.AfterFunc(firstCheck, func() {
 		for pause := firstCheck; ctx.Err() == nil; pause = min(2*pause, maxCheckInterval) {
-			if _, err := m.account.exhausted(ctx, probe, want); err != nil {
+			if _, err := m.exhausted(ctx, probe, want); err != nil {
 				cancel(err)
 			}
 			select {
@@ -67,6 +67,6 @@ func (m *meter) remainder() int {
 	if m.gotRemainder {
 		return 0
 	}
-	left, _ := m.account.exhausted(m.ctx, m.probe, m.want)
+	left, _ := m.exhausted(m.ctx, m.probe, m.want)
 	return left
 }
