@@ -35,12 +35,9 @@ func serve(t *testing.T, node *stint.Node, rule httplimit.Rule) func(when string
 // "Switch a limit off" in docs/reference/how-to.md.
 func TestSwitchingOff(t *testing.T) {
 	withNode(t, func(node *stint.Node) {
-		limit, cost := stint.PerHour(5).WithName("user"), int64(1)
-		expect := serve(t, node, httplimit.Rule{Limit: limit, Cost: func(*http.Request) int64 { return cost }})
+		limit := stint.PerHour(5).WithName("user")
+		expect := serve(t, node, httplimit.Rule{Limit: limit})
 		expect("on", 2, 2)
-		cost = 0
-		expect("without a cost", 10, 10)
-		cost = 1
 		must(t, node.SetLimit(stint.Unlimited().WithName("user")))
 		expect("unlimited", 10, 10)
 		_, err := node.Reset(context.Background(), "another customer", limit)
@@ -52,6 +49,21 @@ func TestSwitchingOff(t *testing.T) {
 		expect("on again", 1, 1)
 		serve(t, node, httplimit.Rule{Limit: limit, DryRun: true})("dry run", 1, 1)
 		expect("after the dry run", 10, 1)
+	})
+}
+
+// The second row under "Switch a limit off" in docs/reference/how-to.md.
+func TestCustomerWithoutALimit(t *testing.T) {
+	withNode(t, func(node *stint.Node) {
+		limit := stint.PerHour(5).WithName("user")
+		expect := serve(t, node, httplimit.Rule{Limit: limit, Rate: func(*http.Request) (stint.Limit, bool) { return stint.Unlimited(), true }})
+		expect("without a limit", 10, 10)
+		must(t, node.Limiter(limit).SetTemporaryOverride(t.Context(), "192.0.2.1", stint.PerMinute(2), time.Now().Add(time.Hour)))
+		expect("slowed", 6, 2)
+		time.Sleep(time.Hour)
+		expect("afterwards", 10, 10)
+		must(t, node.Ban(t.Context(), "192.0.2.1", limit, time.Hour))
+		expect("banned", 1, 0)
 	})
 }
 

@@ -1,10 +1,13 @@
 package recipes
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -65,5 +68,50 @@ func TestRatePerMinute(t *testing.T) {
 		expectMinute("while the lookup fails", 29, 31)
 		lookupErr = nil
 		expectMinute("under a rate of zero", 0, 0)
+	})
+}
+
+// "Limit calls outside HTTP" in docs/guide.md. Two teams call two tools, each five times a second, on three replicas in parallel.
+func TestLimitTools(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var replicas []func(context.Context, Tool, string) (bool, error)
+		for _, node := range stinttest.Cluster(t, 3) {
+			replicas = append(replicas, LimitTools(node))
+		}
+		search, mail := Tool{ID: "search", Rate: 30, TeamRate: 100}, Tool{ID: "mail", Rate: 1000, TeamRate: 20}
+		expectMinute := func(when string, searches, mails int64) {
+			t.Helper()
+			var allowed [2]atomic.Int64
+			for i := range 300 {
+				var calls sync.WaitGroup
+				for j, tool := range []Tool{search, mail} {
+					for k, team := range []string{"red", "blue"} {
+						calls.Go(func() {
+							ok, err := replicas[(i+k)%3](t.Context(), tool, team)
+							if err != nil {
+								t.Error(err)
+							}
+							if ok {
+								allowed[j].Add(1)
+							}
+						})
+					}
+				}
+				time.Sleep(200 * time.Millisecond)
+				calls.Wait()
+			}
+			for j, want := range []int64{searches, mails} {
+				if got := allowed[j].Load(); got < want-3 || got > want+3 {
+					t.Errorf("%s, tool %d got %d calls in a minute, want %d", when, j, got, want)
+				}
+			}
+		}
+
+		expectMinute("at first", 2*30, 2*2*20) // the burst and the refill
+		expectMinute("then", 30, 2*20)
+		search.Rate = 90
+		expectMinute("after a raise", 60+90, 2*20)
+		search.Rate = 10
+		expectMinute("after a cut", 10, 2*20)
 	})
 }
