@@ -1,8 +1,9 @@
-// Package exposure lets a node learn from its cluster whether other machines can reach the gossip port, without
-// an exported name in package cluster.
+// Package exposure lets a node learn from its cluster and its store whether they reach beyond this machine, without
+// an exported name in their packages.
 package exposure
 
-// A Port is embedded in cluster.Cluster, under an unexported alias.
+// A Port is embedded in cluster.Cluster and strict.Store, under an unexported alias. It stands for the gossip port,
+// or for that of Redis.
 type Port struct{ beyondLoopback bool }
 
 // NewPort returns a Port for which [BeyondLoopback] reports the given value.
@@ -10,5 +11,8 @@ func NewPort(beyondLoopback bool) Port { return Port{beyondLoopback} }
 
 func (p *Port) port() *Port { return p }
 
-// BeyondLoopback reports whether cluster listens on a real socket whose address is not a loopback address.
-func BeyondLoopback(cluster interface{ port() *Port }) bool { return cluster.port().beyondLoopback }
+// A Holder embeds a [Port].
+type Holder interface{ port() *Port }
+
+// BeyondLoopback reports whether h is known to use a real socket whose address is not a loopback address.
+func BeyondLoopback(h Holder) bool { return h != nil && h.port().beyondLoopback }
