@@ -1,7 +1,8 @@
 # A Go service with an embedded Stint node, such as examples/guide or examples/service:
 #   stint keygen --out stint.keys
 #   nomad var put nomad/jobs/api stint_keys=@stint.keys
-#   nomad job run -var command=/opt/api/v1/service api.nomad.hcl
+#   nomad job run -var command=/opt/api/v1/service -var proxies=NETWORKS api.nomad.hcl
+# NETWORKS are those of your load balancer, such as 10.0.0.0/8, or none if clients connect directly.
 # The clients need the raw_exec driver, and must resolve *.consul through Consul's DNS.
 #
 # If your service is already deployed, those commands would replace its job and the other items of its variable.
@@ -11,6 +12,11 @@
 
 variable "command" {
   description = "The path of the service's binary on the clients"
+  type        = string
+}
+
+variable "proxies" {
+  description = "The networks of your load balancer, such as 10.0.0.0/8, or none if clients connect directly"
   type        = string
 }
 
@@ -80,9 +86,7 @@ job "api" {
         ADDR          = ":${NOMAD_PORT_http}"
         INTERNAL_ADDR = ":${NOMAD_PORT_internal}"
 
-        # This job has no load balancer. Before you add one, replace none with its networks,
-        # such as 10.0.0.0/8, or all its clients share one budget.
-        TRUSTED_PROXIES = "none"
+        TRUSTED_PROXIES = var.proxies
 
         # A restarted task keeps its allocation's ID, so its peers free what they kept for the crashed process.
         # Do not use the allocation's name or index, which a canary shares with a running allocation.

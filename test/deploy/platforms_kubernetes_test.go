@@ -111,6 +111,7 @@ func (c *controller) install() {
 	output(t, c.kubectl("create", "namespace", c.namespace))
 	output(t, c.kubectl("label", "namespace", c.namespace, "pod-security.kubernetes.io/warn=restricted"))
 	output(t, c.kubectl("apply", "--validate=strict", "-f", deploy+"embedded/kubernetes.yaml"))
+	output(t, c.kubectl("set", "env", "deployment/api", "TRUSTED_PROXIES=none"))
 	c.secrets = map[string]map[string]string{"api-stint-keys": {"stint.keys": keyfile.Generate()}}
 	c.load(&c.peers, "get", "service/api-peers")
 }

@@ -57,7 +57,7 @@ func (s *sandbox) testNomad(t *testing.T) {
 		{"scaling down", "v2", 1, 5},
 		{"update of one replica", "v3", 1, 6},
 	} {
-		output(t, nomad("job", "run", "-detach", "-var=command="+filepath.Join(s.dir, step.release), fmt.Sprint("-var=replicas=", step.replicas), job))
+		output(t, nomad("job", "run", "-detach", "-var=proxies=none", "-var=command="+filepath.Join(s.dir, step.release), fmt.Sprint("-var=replicas=", step.replicas), job))
 		if version == 0 {
 			traffic.coldStart(step.replicas)
 		}
