@@ -1,6 +1,13 @@
 package envoy_test
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
+	"github.com/stint-go/stint/envoy"
+)
 
 func TestBanOption(t *testing.T) {
 	inClusters(t, func(c *serviceCluster) {
@@ -15,4 +22,41 @@ func TestBanOption(t *testing.T) {
 			}
 		}
 	})
+}
+
+// In two steps, the denial is that of a check. The cost that is reported later belongs to a call that was allowed.
+func TestBanInTwoSteps(t *testing.T) {
+	const ok, over = rlsv3.RateLimitResponse_OK, rlsv3.RateLimitResponse_OVER_LIMIT
+	test := func(c *serviceCluster) {
+		c.load(inSyntax("a", "10/h ban=1d"), inSyntax("shadow", "1/h ban=1d")+", shadow_mode: true", hourly("none", 0))
+		expectBan := func(want bool, mode byte, d *descriptor) {
+			c.Helper()
+			res, err := c.askIn(mode, d)
+			noError(c.T, err)
+			if wait := res.Statuses[0].DurationUntilReset.AsDuration(); (wait > 23*time.Hour) != want {
+				c.Errorf("mode %d, %v: got a wait of %v, want a ban: %t", mode, d, wait, want)
+			}
+		}
+		peek := costing(desc("a", "x"), 0)
+
+		_, err := c.askIn(checkOnly, desc("a", "x"), desc("none", "x"))
+		noError(c.T, err)
+		c.expectIn(consumeOnly, ok, 4, costing(desc("a", "x"), 6))
+		c.expectIn(checkOnly, ok, 4, desc("a", "x"))
+		expectBan(false, consumeOnly, costing(desc("a", "x"), 6))
+		expectBan(false, checkAndConsume, peek)
+
+		expectBan(true, checkOnly, desc("a", "x"))
+		expectBan(true, checkAndConsume, peek)
+		c.expectIn(checkOnly, ok, 10, desc("a", "y"))
+
+		// A cost above the limit bans in one step too.
+		expectBan(true, checkAndConsume, costing(desc("a", "one step"), 11))
+		c.expectIn(checkOnly, over, 0, costing(desc("a", "two steps"), 11))
+
+		c.expectIn(consumeOnly, ok, 0, desc("shadow", "x"))
+		expectBan(false, checkOnly, desc("shadow", "x"))
+	}
+	inClusters(t, test)
+	withRedis(t, envoy.Options{}, func(c *serviceCluster, _ *distantRedis) { test(c) })
 }
