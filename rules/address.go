@@ -15,10 +15,11 @@ import (
 var unixSocket netip.Prefix
 
 // trustedProxies parses the proxies' networks. The client is the last address in X-Forwarded-For that is not in
-// them. An empty list says that there are none; see [Set.requireProxies].
+// them. An empty list says that there are none, and so does that word, as in [httplimit.PerClient]; see [Set.requireProxies].
 func (p *parser) trustedProxies(e entry) {
 	p.set.statesProxies = true
-	for i, n := range p.items(e.value, e.field, `a list such as [10.0.0.0/8, "unix:"]`) {
+	items := p.items(e.value, e.field, `a list such as [10.0.0.0/8, "unix:"]`)
+	for i, n := range items {
 		if n.Value == setting.UnixSocket || isUnquotedSocket(n) {
 			p.set.trusted = append(p.set.trusted, unixSocket)
 			continue
@@ -31,6 +32,10 @@ func (p *parser) trustedProxies(e entry) {
 		switch network, ok := setting.Network(text); {
 		case ok:
 			p.set.trusted = append(p.set.trusted, network)
+		case strings.EqualFold(text, "none"):
+			if len(items) > 1 {
+				p.fault(n, field, "none means that clients connect directly: remove it, or the other entries")
+			}
 		case strings.HasPrefix(strings.ToLower(text), "unix"):
 			p.fault(n, field, `%s is not a valid proxy: for a Unix socket, write "unix:" without a path`, quote(text))
 		default:
