@@ -2,7 +2,9 @@ package stint
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
+	"net"
 	"strconv"
 	"time"
 
@@ -48,6 +50,8 @@ var unappliedFlags = []struct{ flag, fix string }{
 //	STINT_JOIN_TIMEOUT      JoinTimeout
 //	STINT_PARTITION_MEMORY  PartitionMemory
 //
+// Unlike the daemon, [Open] requires seeds if STINT_GOSSIP is beyond loopback.
+//
 // A blank variable counts as unset, except that a blank STINT_KEY_FILE is an error. The key file is
 // reloaded when it changes; see [Config.ReadKeyFile].
 //
@@ -84,6 +88,7 @@ func ConfigFromEnv() (Config, error) {
 		JoinTimeout:     envDuration(&errs, "join-timeout"),
 		PartitionMemory: envDuration(&errs, "partition-memory"),
 	}
+	cfg.envLacksSeeds = cfg.Bind != "" && len(cfg.Join) == 0
 	envKeyFile(&errs, &cfg)
 	if text("config") != "" && cfg.MaxLimits == 0 {
 		cfg.MaxLimits = maxLimitsWithRules
@@ -102,6 +107,17 @@ func ConfigFromEnv() (Config, error) {
 		}
 	}
 	return cfg, nil
+}
+
+// errNoSeeds is the error for a node that listens at bind, beyond loopback, and has no seeds.
+func errNoSeeds(bind string) error {
+	host, port, _ := net.SplitHostPort(bind)
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return fmt.Errorf("config: STINT_JOIN is required to gossip beyond loopback, or each replica would allow the whole limit: "+
+		"give every replica, also the first, the addresses of all, as in STINT_JOIN=dns+api-peers:%[1]s or STINT_JOIN=10.0.0.1:%[1]s,10.0.0.2:%[1]s; "+
+		"only if the service never has a second replica, write STINT_JOIN=%[2]s", port, net.JoinHostPort(host, port))
 }
 
 func envDuration(errs *validate.Errors, flag string) time.Duration {
