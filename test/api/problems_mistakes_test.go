@@ -38,6 +38,37 @@ func TestProblemOfUnusedStore(t *testing.T) {
 	})
 }
 
+// A strict limit, such as a login guard's, must not hide that the replicas do not share another one.
+func TestProblemOfALimitCountedAlone(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		open := func(cfg stint.Config) *stint.Node {
+			cfg.Strict, cfg.Logger = durableStore{new(nodetest.Store)}, slog.New(slog.DiscardHandler)
+			n := r.Open(cfg)
+			n.Limiter(stint.PerHour(5).WithName("login").WithMode(stint.Strict))
+			n.Limiter(stint.PerHour(5).WithName("own").WithMode(stint.Local))
+			n.Limiter(stint.Unlimited().WithName("off"))
+			return n
+		}
+		n, gossiping := open(stint.Config{MaxKeys: 1000}), open(r.Config(0))
+		checkNoProblems(r, n)
+
+		exports := stint.PerHour(12).WithName("exports")
+		n.Allow("ann", exports)
+		gossiping.Allow("ann", exports)
+		awaitProblem(r, n, stint.ProblemMistake, "", "whole limit exports")
+		checkNoProblems(r, gossiping)
+		if err := n.SetLimit(exports.WithMode(stint.Strict)); err != nil {
+			r.Fatal(err)
+		}
+		checkNoProblems(r, n)
+
+		n.Limiter(stint.PerHour(0).WithName("own-plans").WithMode(stint.Local)).WithPlan(exports).Allow("ann")
+		checkNoProblems(r, n)
+		n.Limiter(stint.PerHour(0).WithName("plans")).WithPlan(exports).Allow("ann")
+		awaitProblem(r, n, stint.ProblemMistake, "", "whole limit plans")
+	})
+}
+
 func TestProblemOfTwoLimiters(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(stint.Config{MaxKeys: 1000, Logger: slog.New(slog.DiscardHandler)})
