@@ -69,13 +69,10 @@ func (d *Daemon) banAdvice(n *naming) string {
 		case isBlocked(t.Limit) && !overridden:
 			blocked = union(blocked, d.counted(anonymous, other, other.counts))
 		case d.canBan(t.Key, t.Base), d.canBan(t.Key, t.Limit):
-			usable = append(usable, cover{t.Base.Name, "every route", counted})
+			usable = append(usable, cover{t.Base.Name, counted})
 		}
 	}
 	stopped := union(blocked, banned)
-	for _, c := range usable { // the second choice
-		usable = append(usable, cover{c.limit, "the rest", union(c.requests, stopped)})
-	}
 
 	type miss struct {
 		scope
@@ -85,8 +82,8 @@ func (d *Daemon) banAdvice(n *naming) string {
 	tiersOf := map[miss][]string{}
 	tiers := files.tiersOf(n)
 	for _, tier := range tiers {
-		if files.scopeIn(tier, stopped).size < sizeOfAll {
-			m := miss{files.scopeIn(tier, banned), files.banRemedy(tier, usable, countsCaller(n.uses))}
+		if !files.covers(tier, stopped) {
+			m := miss{files.scopeIn(tier, banned), files.banRemedy(tier, usable, stopped, countsCaller(n.uses))}
 			if tiersOf[m] == nil {
 				misses = append(misses, m)
 			}
@@ -112,16 +109,17 @@ func (d *Daemon) banAdvice(n *naming) string {
 
 // A cover is what one more ban would stop.
 type cover struct {
-	limit, words string
+	limit string
 	requests
 }
 
-// banRemedy names the first of usable that stops all requests of a tier.
-func (files cases) banRemedy(tier string, usable []cover, hasBlockList bool) string {
-	for _, c := range usable {
-		if files.scopeIn(tier, c.requests).size == sizeOfAll {
-			return fmt.Sprintf("a ban under %q covers %s", c.limit, c.words)
-		}
+// banRemedy names the first of usable that stops all requests of a tier, or else all that are not stopped yet.
+func (files cases) banRemedy(tier string, usable []cover, stopped requests, hasBlockList bool) string {
+	if i := slices.IndexFunc(usable, func(c cover) bool { return files.covers(tier, c.requests) }); i >= 0 {
+		return fmt.Sprintf("a ban under %q covers every route", usable[i].limit)
+	}
+	if i := slices.IndexFunc(usable, func(c cover) bool { return files.covers(tier, c.requests, stopped) }); i >= 0 {
+		return fmt.Sprintf("a ban under %q covers the rest", usable[i].limit)
 	}
 	if hasBlockList {
 		return "to stop all of its requests, list it under block in the rules file"

@@ -109,17 +109,16 @@ func (d *Daemon) counted(files cases, n *naming, match func(keyform.Take) bool) 
 		if notAsCaller && use.Rules == nil && !use.Form.Is(keyform.Address) {
 			continue
 		}
-		all := file.All
 		counts := func(t keyform.Take) bool {
 			return t.Base == use.Base && match(t) && (!notAsCaller || t.Key == keyform.SomeAddress || t.Key == "")
 		}
-		for i, c := range all {
+		for _, c := range file.ByBase[use.Base] {
 			if (c.Tier == "" || slices.Contains(tiers, c.Tier)) && slices.ContainsFunc(c.Takes, counts) {
-				cases[&all[i]] = true
+				cases[c] = true
 			}
 		}
 		if !use.Removed && !use.DryRun {
-			r = union(r, requests{every: all == nil && use.Routes == nil && !use.Guard, routes: use.Routes, logins: use.Guard, takes: use.OnlyTakes})
+			r = union(r, requests{every: file.All == nil && use.Routes == nil && !use.Guard, routes: use.Routes, logins: use.Guard, takes: use.OnlyTakes})
 		}
 	}
 	r.cases = cases
@@ -149,20 +148,38 @@ const (
 	sizeOfAll     = 1 << 30
 )
 
+// covers reports whether parts together have all of a tier's requests.
+func (files cases) covers(tier string, parts ...requests) bool {
+	if slices.ContainsFunc(parts, func(r requests) bool { return r.every }) {
+		return true
+	}
+	for _, file := range files.byFile {
+		inTier := file.In(tier)
+		for i := range inTier {
+			if !slices.ContainsFunc(parts, func(r requests) bool { return r.cases[&inTier[i]] }) {
+				return false
+			}
+		}
+		if len(inTier) == 0 {
+			return false
+		}
+	}
+	return len(files.byFile) > 0
+}
+
 // scopeIn returns what r covers of a tier's requests.
 func (files cases) scopeIn(tier string, r requests) scope {
-	if r.every {
+	if files.covers(tier, r) {
 		return scope{size: sizeOfAll}
 	}
 	routes, wholeFiles := slices.Clone(r.routes), 0
 	for _, file := range files.byFile {
 		var covered, others []string
-		for i, c := range file.All {
-			switch {
-			case c.Tier != tier && c.Tier != "":
-			case r.cases[&file.All[i]]:
+		inTier := file.In(tier)
+		for i, c := range inTier {
+			if r.cases[&inTier[i]] {
 				covered = append(covered, c.Route)
-			default:
+			} else {
 				others = append(others, c.Route)
 			}
 		}
@@ -176,8 +193,6 @@ func (files cases) scopeIn(tier string, r requests) scope {
 		}
 	}
 	switch {
-	case wholeFiles > 0 && wholeFiles == len(files.byFile):
-		return scope{size: sizeOfAll}
 	case wholeFiles > 0:
 		return scope{words: " on the routes of its rules file", size: sizeOfDefault}
 	case len(routes) > 0:

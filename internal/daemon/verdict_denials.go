@@ -92,7 +92,7 @@ func (files cases) deniesAll(rows []*lookupRow) bool {
 			denied = union(denied, r.denies)
 		}
 	}
-	return !slices.ContainsFunc(files.open, func(tier string) bool { return files.scopeIn(tier, denied).size < sizeOfAll })
+	return !slices.ContainsFunc(files.open, func(tier string) bool { return !files.covers(tier, denied) })
 }
 
 // markDenials gives each row the wait of its first denial, and marks those that depend on more than the route.
