@@ -5,13 +5,11 @@ package perf_test
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
-	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,72 +17,21 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// joinerEnv makes the test binary join the node at the given address for BenchmarkJoin.
+// joinerEnv makes the test binary join the node at the given address for BenchmarkOverrides.
 const joinerEnv = "STINT_JOINER_OF"
 
-// BenchmarkJoin measures how long a process takes to join a loopback node with a million
-// keys, and the donor's latency at 20,000 random takes per second. The baseline is the
-// preceding two seconds. One operation is one join. Timing starts after the grace period, as
-// in BenchmarkFanOut.
-func BenchmarkJoin(b *testing.B) {
-	opened := time.Now()
-	n, err := stint.Open(joinConfig("donor"))
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer n.Close(nodetest.Canceled())
-	l := n.Limiter(stint.PerDay(1_000_000).WithName("user"))
-	key := []byte("user:....")
-	take := func(i uint32, events int64) {
-		binary.LittleEndian.PutUint32(key[5:], i)
-		l.AllowN(string(key), events)
-	}
-	for i := range uint32(nodetest.LiveKeys) {
-		take(i, 500_000)
-	}
-	rnd := rand.New(rand.NewPCG(1, 2))
-	timed := func(until <-chan time.Time) (took []time.Duration) {
-		tick := time.NewTicker(time.Millisecond)
-		defer tick.Stop()
-		for {
-			select {
-			case <-until:
-				slices.Sort(took)
-				return took
-			case <-tick.C:
-			}
-			for range 20 {
-				i, start := rnd.Uint32N(nodetest.LiveKeys), time.Now()
-				take(i, 1)
-				took = append(took, time.Since(start))
-			}
-		}
-	}
-	time.Sleep(time.Until(opened.Add(gracePeriod)))
-	var ready, calm, busy, worst []float64
-	for b.Loop() {
-		before := timed(time.After(2 * time.Second))
-		done := make(chan time.Time, 1)
-		lasted := make(chan time.Duration, 1)
-		go func() {
-			defer func() { done <- time.Time{} }()
-			lasted <- timeJoin(b, n.Addr())
-		}()
-		meanwhile := timed(done)
-		ready = append(ready, (<-lasted).Seconds())
-		calm = append(calm, micros(before, 0.999))
-		busy = append(busy, micros(meanwhile, 0.999))
-		worst = append(worst, micros(meanwhile, 1))
-	}
-	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(slices.Max(ready), "ready-s-worst")
-	b.ReportMetric(median(calm), "p99.9-µs-before")
-	b.ReportMetric(median(busy), "p99.9-µs-joining")
-	b.ReportMetric(slices.Max(worst), "max-µs-joining")
-}
+const gracePeriod = 11 * time.Second // slightly more than gossip.Config.Grace
 
-func micros(sorted []time.Duration, share float64) float64 {
-	return float64(sorted[int(share*float64(len(sorted)-1))]) / 1e3
+func TestMain(m *testing.M) {
+	if addr := os.Getenv(joinerEnv); addr != "" {
+		runJoiner(addr)
+		return
+	}
+	if settings := os.Getenv(replicaEnv); settings != "" {
+		runReplica(strings.Split(settings, ";"))
+		return
+	}
+	os.Exit(m.Run())
 }
 
 func joinConfig(name string) stint.Config {

@@ -2,6 +2,7 @@ package perf_test
 
 import (
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -9,7 +10,37 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
+
+// quiet keeps the warning about a missing cluster key out of the results.
+var quiet = slog.New(slog.DiscardHandler)
+
+// benchCluster opens size nodes on loopback and waits until they are connected.
+func benchCluster(b *testing.B, size int) (nodes []*stint.Node) {
+	b.Helper()
+	for i := range size {
+		cfg := stint.Config{Name: fmt.Sprint("n", i), Bind: "127.0.0.1:0", Logger: quiet}
+		if i > 0 {
+			cfg.Join = []string{nodes[0].Addr()}
+		}
+		n, err := stint.Open(cfg)
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Cleanup(func() { n.Close(nodetest.Canceled()) })
+		nodes = append(nodes, n)
+	}
+	testkit.Await(b, 20*time.Second, "the cluster has formed", func() bool {
+		for _, n := range nodes {
+			if n.Stats().Nodes != size || n.Ready(nodetest.Canceled()) != nil || !nodetest.InSync(n) {
+				return false
+			}
+		}
+		return true
+	})
+	return nodes
+}
 
 // BenchmarkReplicationLag measures the lag among five loopback nodes, for a key with fewer
 // than 2·N events left (sent immediately) and a key far from its limit (sent within the sync

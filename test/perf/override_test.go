@@ -66,6 +66,11 @@ func BenchmarkOverrides(b *testing.B) {
 	}
 }
 
+func median(of []float64) float64 {
+	slices.Sort(of)
+	return of[len(of)/2]
+}
+
 // joinCost returns the seconds that a join takes, and the processor time of all nodes for it.
 func joinCost(b *testing.B, seed *stint.Node) (seconds, cpu float64) {
 	used := func() (ns int64) {
