@@ -13,7 +13,7 @@ const unstatedProxies = "this depends on the client's address, and the node goss
 	"add your load balancer's networks, as in trusted_proxies: [10.0.0.0/8], or trusted_proxies: [] if clients connect directly"
 
 var errNeedsGossip = errors.New("the node has Redis but no gossip, so each replica would allow this whole limit: " +
-	"give every rate in the file mode=strict to count it in Redis, or mode=local to count it in each replica; " + inside.GossipsInProduction)
+	"give every rate in the file mode=strict to count it in Redis, or mode=local to count it in each replica")
 
 // checkDeployed returns [Faults] if the file lacks a setting that a middleware on a deployed replica cannot guess.
 func (s *Set) checkDeployed(taker stint.Taker) error {

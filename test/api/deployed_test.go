@@ -2,7 +2,10 @@ package api_test
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -70,7 +73,6 @@ func TestReplicaOnRedisAlone(t *testing.T) {
 			remedy  string
 		}{
 			{by(api, nil), "stint.Strict"},
-			{by(api, nil), "gossips in production, set STINT_GOSSIP=127.0.0.1:0"},
 			{by(api.WithMode(stint.Owner), nil), "stint.Strict"},
 			{by(api.WithMode(stint.Shared), nil), "stint.Strict"},
 			{by(off, plan), "stint.Strict"},
@@ -104,6 +106,45 @@ func TestReplicaOnRedisAlone(t *testing.T) {
 			check("guard", err, "")
 			_, err = guard(tt.node, authlimit.Options{Limit: stint.Limit{Name: "owned", Mode: stint.Owner}})
 			check("guard in owner mode", err, "stint.Strict")
+			if err != nil && strings.Contains(err.Error(), "Local") {
+				t.Errorf("%s: the error suggests a mode in which each replica verifies all guesses: %v", tt.name, err)
+			}
+		}
+	}
+}
+
+// Only Redis on loopback is known not to be shared with other machines.
+func TestLimitCountedAloneBesideRedis(t *testing.T) {
+	server := redistest.Start(t)
+	for host, wantMistake := range map[string]bool{"127.0.0.1": false, "0.0.0.0": true} {
+		store, err := strict.Open(fmt.Sprint("redis://", host, ":", server.Port()), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		node, err := stint.Open(stint.Config{Strict: store, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer node.Stop()
+
+		file := filepath.Join(t.TempDir(), "rules.yaml")
+		write := func(text string) {
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write("limits: {billing: 5/h mode=strict, old: 10/min}")
+		live, err := rules.Open(node, file, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if problems := fmt.Sprint(node.Problems()); strings.Contains(problems, "whole limit old") != wantMistake {
+			t.Errorf("with Redis at %s, got the problems %s", host, problems)
+		}
+		write("limits: {billing: 5/h mode=strict}")
+		if _, err := live.Reload(); err != nil || len(node.Problems()) > 0 {
+			t.Errorf("after the limit's removal, got %v and the problems %v", err, node.Problems())
 		}
 	}
 }
