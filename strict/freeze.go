@@ -44,6 +44,7 @@ func (l *link) watchFreezes() {
 	for l.sleep(awakeEvery) {
 		l.freezes.observe()
 		l.keepAlive()
+		l.workers.trim()
 	}
 }
 
