@@ -12,8 +12,8 @@ import (
 //
 // A caller owns the worker from [Store.idleWorker] until it keeps or abandons it.
 type worker struct {
-	jobs    chan func() // closed to end the goroutine
-	results chan error  // of the latest call
+	jobs    chan job   // closed to end the goroutine
+	results chan error // of the latest job
 
 	// These end only once the worker has been abandoned, so a call that is in time needs no timer.
 	alive    context.Context // until cancel
@@ -22,18 +22,23 @@ type worker struct {
 	giveUp   context.CancelCauseFunc
 }
 
+type job struct {
+	ctx context.Context
+	run func(context.Context) error
+}
+
 // idleWorker returns a worker that has no call.
 func (s *Store) idleWorker() *worker {
 	if w := s.workers.take(); w != nil {
 		return w
 	}
-	w := &worker{jobs: make(chan func(), 2), results: make(chan error, 1)} // a call, and the job from abandon
+	w := &worker{jobs: make(chan job, 2), results: make(chan error, 1)} // a call, and the job from abandon
 	w.alive, w.cancel = context.WithCancel(context.Background())
 	w.awaiting, w.giveUp = context.WithCancelCause(w.alive)
 	s.spawn(func() {
 		defer w.cancel()
-		for job := range w.jobs {
-			job()
+		for j := range w.jobs {
+			w.results <- j.run(j.ctx)
 		}
 	})
 	return w
@@ -41,17 +46,17 @@ func (s *Store) idleWorker() *worker {
 
 // begin starts a call, whose context has the values of caller and the given deadline.
 func (w *worker) begin(caller context.Context, deadline time.Time, call func(context.Context) error) {
-	ctx := &workContext{Context: w.awaiting, values: caller, deadline: deadline}
-	w.jobs <- func() { w.results <- call(ctx) }
+	w.jobs <- job{ctx: &workContext{Context: w.awaiting, values: caller, deadline: deadline}, run: call}
 }
 
 // abandon lets the call run until its deadline. The worker then passes the result to finish, and ends.
 func (w *worker) abandon(caller context.Context, deadline time.Time, finish func(context.Context, error)) {
 	timer := time.AfterFunc(time.Until(deadline), func() { w.giveUp(context.DeadlineExceeded) })
-	w.jobs <- func() {
+	w.jobs <- job{ctx: &workContext{Context: w.alive, values: caller}, run: func(ctx context.Context) error {
 		timer.Stop()
-		finish(&workContext{Context: w.alive, values: caller}, <-w.results)
-	}
+		finish(ctx, <-w.results)
+		return nil
+	}}
 	close(w.jobs)
 }
 
