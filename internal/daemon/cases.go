@@ -226,6 +226,15 @@ func appendNew(all []string, items ...string) []string {
 	return all
 }
 
+// distinct removes the repetitions from items, which may be thousands.
+func distinct(items []string) []string {
+	seen := make(map[string]bool, len(items))
+	return slices.DeleteFunc(items, func(item string) (repeated bool) {
+		repeated, seen[item] = seen[item], true
+		return repeated
+	})
+}
+
 // enumerate writes items as in "a, b and c".
 func enumerate(items []string, conjunction string) string {
 	if last := len(items) - 1; last > 0 {

@@ -72,15 +72,19 @@ func secretAndID(rows []*lookupRow) []namesake {
 // and the rows of the others.
 func (f findings) byRule(rows []*lookupRow) (callers []namesake, idle []*lookupRow) {
 	var all []namesake
+	var limits []map[string]bool // of each of all; a node can have thousands
 	for _, r := range rows {
-		differs := func(other *lookupRow) bool {
-			return r.countsBy != other.countsBy || f.relation(r.Limit, other.Limit) == keyform.Different
+		i := 0
+		for ; i < len(all); i++ {
+			differs := slices.ContainsFunc(f.differing[r.Limit], func(other string) bool { return limits[i][other] })
+			if !differs && all[i].rows[0].countsBy == r.countsBy {
+				break
+			}
 		}
-		if i := slices.IndexFunc(all, func(c namesake) bool { return !slices.ContainsFunc(c.rows, differs) }); i >= 0 {
-			all[i].rows = append(all[i].rows, r)
-		} else {
-			all = append(all, namesake{rows: []*lookupRow{r}})
+		if i == len(all) {
+			all, limits = append(all, namesake{}), append(limits, map[string]bool{})
 		}
+		all[i].rows, limits[i][r.Limit] = append(all[i].rows, r), true
 	}
 	for _, c := range all {
 		if c.inUse() {

@@ -194,9 +194,9 @@ func roughly(seconds float64) string {
 func theLimits(rows ...*lookupRow) string {
 	var names []string
 	for _, r := range rows {
-		names = appendNew(names, limitname.Of(r.target.Base))
+		names = append(names, limitname.Of(r.target.Base))
 	}
-	return limitsNamed(names)
+	return limitsNamed(distinct(names))
 }
 
 func limitsNamed(names []string) string {

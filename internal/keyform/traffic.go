@@ -61,6 +61,17 @@ func (r *Registry) Relation(a, b string) Relation {
 	return Unrelated
 }
 
+// Differing returns, for each limit, those that have counted one of its requests under another name.
+func (r *Registry) Differing() map[string][]string {
+	differing := map[string][]string{}
+	for names, p := range r.pairs.Range {
+		if a, b := names.([2]string)[0], names.([2]string)[1]; Relation(p.(*Pair).relation.Load()) == Different {
+			differing[a], differing[b] = append(differing[a], b), append(differing[b], a)
+		}
+	}
+	return differing
+}
+
 // Costly returns the flag that a limit's rules set once a request has cost more than one event.
 func (r *Registry) Costly(limit string) *atomic.Bool {
 	flag, _ := r.costly.LoadOrStore(limit, new(atomic.Bool))
