@@ -42,9 +42,13 @@ func TestIdleNodesCopyNoBans(t *testing.T) {
 
 // BenchmarkIdleWithBans shows in its allocations what three nodes do in one round of comparisons.
 func BenchmarkIdleWithBans(b *testing.B) {
-	clusterWithBans(b, 50_000)
-	b.ReportAllocs()
-	for b.Loop() {
-		time.Sleep(2 * time.Second)
+	for _, bans := range []int{500, 5000, 50_000} {
+		b.Run(fmt.Sprint(bans), func(b *testing.B) {
+			clusterWithBans(b, bans)
+			b.ReportAllocs()
+			for b.Loop() {
+				time.Sleep(2 * time.Second)
+			}
+		})
 	}
 }

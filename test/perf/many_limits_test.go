@@ -65,3 +65,19 @@ func BenchmarkChangedLimit(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkLookupAmongLimits measures a lookup on a node that has a limit for each customer.
+func BenchmarkLookupAmongLimits(b *testing.B) {
+	for _, limits := range []int{90, 900, 9000} {
+		b.Run(fmt.Sprint(limits), func(b *testing.B) {
+			node := stinttest.Node(b)
+			for i := range limits {
+				node.Allow(fmt.Sprint("user", i), stint.PerHour(100).WithName(fmt.Sprint("customer", i)))
+			}
+			call := adminOf(b, node, nil)
+			for b.Loop() {
+				call("GET", "/v1/lookup?key=user7", "")
+			}
+		})
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
 	"github.com/stint-go/stint/rules"
 	"github.com/stint-go/stint/statuspage"
@@ -48,8 +49,15 @@ func pageOf(t testing.TB, text string) func(method, target, body string) string 
 	check(err)
 	_, err = rules.Middleware(node, live, nil, httplimit.Options{})
 	check(err)
-	page, err := statuspage.Handler(node, statuspage.Options{Rules: live, Logger: discard, IsAdmin: func(*http.Request) bool { return true }})
-	check(err)
+	return adminOf(t, node, live)
+}
+
+// adminOf is pageOf for a given node. live may be nil.
+func adminOf(t testing.TB, node *stint.Node, live *rules.Live) func(method, target, body string) string {
+	page, err := statuspage.Handler(node, statuspage.Options{Rules: live, Logger: quiet, IsAdmin: func(*http.Request) bool { return true }})
+	if err != nil {
+		t.Fatal(err)
+	}
 	return func(method, target, body string) string {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(method, target, strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")
@@ -77,18 +85,20 @@ func TestBanUnderALargeRulesFile(t *testing.T) {
 }
 
 func BenchmarkAdminWithRules(b *testing.B) {
-	for _, size := range []int{1, 10} {
-		call := pageOf(b, largeRules(size))
-		call("GET", "/v1/lookup?key=ann", "")
-		b.Run(fmt.Sprint("lookup/", size), func(b *testing.B) {
-			for b.Loop() {
-				call("GET", "/v1/lookup?key=ann", "")
-			}
-		})
-		b.Run(fmt.Sprint("ban/", size), func(b *testing.B) {
-			for b.Loop() {
-				call("POST", "/v1/ban", banOfAnn)
-			}
+	for _, size := range []int{1, 10, 100} {
+		b.Run(fmt.Sprint(size), func(b *testing.B) {
+			call := pageOf(b, largeRules(size))
+			call("GET", "/v1/lookup?key=ann", "")
+			b.Run("lookup", func(b *testing.B) {
+				for b.Loop() {
+					call("GET", "/v1/lookup?key=ann", "")
+				}
+			})
+			b.Run("ban", func(b *testing.B) {
+				for b.Loop() {
+					call("POST", "/v1/ban", banOfAnn)
+				}
+			})
 		})
 	}
 }
