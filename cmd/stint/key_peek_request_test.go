@@ -33,7 +33,6 @@ func TestLookupSeparatesTheKeysOfTwoRules(t *testing.T) {
 		o.service.ServeHTTP(httptest.NewRecorder(), r)
 	}
 	node.AllowN("20", stint.PerDay(2).WithName("account"), 2) // as if through another replica
-	o.run(true, "peek --key 20", "Denied: ", "seen no request under both")
 	send("1", "1")
 	send("22", "7")
 	o.run(true, "peek --key 20", "Denied: ", `Under the limit "key", this name would be another caller`)
@@ -45,7 +44,7 @@ func TestLookupSeparatesTheKeysOfTwoRules(t *testing.T) {
 func TestPeekTakesAnAddress(t *testing.T) {
 	o := onCallWithFile(t, "caller: user\nblock: [198.51.100.0/24]\nlimits: {api: 1/h, day: 1/day}\nroutes: {default: [api, day]}", httplimit.Options{})
 	o.expect("acme", 200, 429)
-	o.run(true, "peek --key acme", "Denied: ", "Add its address", "the block list")
+	o.run(true, "peek --key acme", "Denied: ", "Add its address")
 	o.run(true, "peek --key acme --address 198.51.100.9", "Blocked: ")
 	o.run(true, "peek --address 198.51.100.9", "Blocked: ")
 	o.run(true, "peek --key 198.51.100.9:443", "Blocked: ")

@@ -73,38 +73,33 @@ func (f findings) gapAdvice() (sentences []string) {
 	return sentences
 }
 
-// doubt returns the sentence that names each way in which the missing caller or address could change the result, or "".
+// doubt returns a sentence if the missing caller or address could change the result, and otherwise "".
 func (f findings) doubt() string {
-	var limits, causes []string
-	for _, l := range f.gaps {
-		if l.gap.lacksIn != "" {
-			limits = appendNew(limits, l.gap.lacksIn)
-		}
-	}
-	files, denied, certain := f.files, f.files.denials(f.rows) != nil, f.rows
-	if files.Caller == "" { // only a denial by address holds for every caller
-		files = files.withAnyCaller()
-		certain = where(f.rows, func(r *lookupRow) bool { return !slices.Contains(limits, limitname.Of(r.target.Base)) })
-	}
-	open := !files.deniesAll(certain)
-
-	if files.blocks {
-		causes = append(causes, "the block list")
-	}
-	if files.allows && denied && f.listed == "" {
-		causes = append(causes, "the allow list")
-	}
-	if open && f.files.Caller == "" && files.names && len(files.every) > 1 && f.listed == "" {
-		causes = append(causes, "its tier")
-	}
-	if open && limits != nil {
-		causes = append(causes, limitsNamed(limits))
-	}
 	switch {
-	case causes == nil || f.listed == api.ListedBlock || f.files.Caller+files.Address == "":
+	case f.listed == api.ListedBlock, f.files.Caller+f.files.Address == "", !f.missingValueMatters():
 		return ""
-	case files.Address == "":
-		return ". Add its address to the lookup, because that could change the result through " + enumerate(causes, "and")
+	case f.files.Address == "":
+		return ". Add its address, which could change that"
 	}
-	return ". That is for anonymous requests, so add the caller's key or ID, which could change the result through " + enumerate(causes, "and")
+	return ". That is for anonymous requests: add the caller's key or ID"
+}
+
+// missingValueMatters reports whether a list, a tier or a limit goes by the value that the lookup lacks.
+func (f findings) missingValueMatters() bool {
+	files := f.files
+	mayBeExempt := files.allows && f.listed == "" && files.denials(f.rows) != nil
+	if files.blocks || mayBeExempt {
+		return true
+	}
+
+	hasGap := func(r *lookupRow) bool {
+		return slices.ContainsFunc(f.gaps, func(l lookup) bool { return l.gap.lacksIn == limitname.Of(r.target.Base) })
+	}
+	byLimit := slices.ContainsFunc(f.gaps, func(l lookup) bool { return l.gap.lacksIn != "" })
+	if files.Caller != "" {
+		return byLimit && !files.deniesAll(f.rows)
+	}
+	byTier := files.names && len(files.every) > 1 && f.listed == ""
+	byAddress := slices.DeleteFunc(slices.Clone(f.rows), hasGap) // only their denials hold for every caller
+	return (byLimit || byTier) && !files.withAnyCaller().deniesAll(byAddress)
 }

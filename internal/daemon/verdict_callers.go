@@ -3,8 +3,6 @@ package daemon
 import (
 	"fmt"
 	"slices"
-
-	"github.com/stint-go/stint/internal/keyform"
 )
 
 // One name can stand for several callers: an API key and an ID, or account 20 and API key 20. This file gives each
@@ -34,9 +32,6 @@ func (f findings) verdict() (v verdict) {
 		// A rules file says which of its limits count callers, and a name means a caller unless only something else has it.
 		if idle != nil && (r.countsBy != "" || len(f.files.byFile) == 0) {
 			v.Headline += fmt.Sprintf(". Under %s, this name would be another caller, which has no usage", theLimits(idle...))
-		}
-		if unseen := where(own, func(other *lookupRow) bool { return f.relation(r.Limit, other.Limit) == keyform.Unseen }); unseen != nil {
-			v.add("This node has seen no request under both %s and %s, so this name may be another caller there.", theLimits(r), theLimits(unseen...))
 		}
 	}
 	v.Headline += f.doubt()

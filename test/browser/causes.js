@@ -152,7 +152,7 @@ test('an ID does not clear the limit per address', async () => {
   for (let i = 0; i < 5; i++) await send({ ...office, 'X-User': `clerk-${i}` }, '/', 8);
   const clerk = { ...office, 'X-User': 'clerk-0' };
   assert.equal(await send(clerk), 429);
-  assert.match(await headlineOf('clerk-0'), /^Allowed: .*Add its address.*the limit "client"$/);
+  assert.match(await headlineOf('clerk-0'), /^Allowed: .*Add its address/);
   await shows('#matches li', /client.*Not checked/s);
   await screenshots('unchecked');
   assert.match(await headlineOf('198.51.100.7'), /^Denied on every route except \/report: .*"client"/);
@@ -261,7 +261,7 @@ test('a tier that a header chooses is not guessed', async () => {
   await edit('default_tier: free', 'default_tier: free\ntier_header: X-Tier');
   const [healthy, suspended, free] = [{ ...caller('fay'), 'X-Tier': 'pro' }, { ...caller('gus'), 'X-Tier': 'suspended' }, caller('hal')];
   assert.deepEqual([await send(healthy), await send(suspended), await send(free, '/', 11)], [200, 429, 429]);
-  const doubt = '. Add its address to the lookup, because that could change the result through the limit "client"';
+  const doubt = '. Add its address, which could change that';
   for (const name of ['fay', 'gus']) {
     assert.equal(await headlineOf(name), "Depends on the caller's tier, which Stint cannot see: allowed in free or pro; denied in suspended" + doubt);
   }
