@@ -54,7 +54,7 @@ func (k *named) report(cmd *cobra.Command, out io.Writer, s api.Subject, done, u
 }
 
 // reportFreed is report for a change that should let the caller in. If something else still denies it, the
-// headline of its lookup follows.
+// verdict of its lookup follows.
 func (k *named) reportFreed(cmd *cobra.Command, out io.Writer, s api.Subject, done, unchanged string) error {
 	if err := k.report(cmd, out, s, done, unchanged); err != nil {
 		return err
@@ -65,11 +65,11 @@ func (k *named) reportFreed(cmd *cobra.Command, out io.Writer, s api.Subject, do
 	}
 	var found api.LookupResponse
 	err := k.get(cmd, api.LookupPath(name, ""), &found, func(out io.Writer) error {
-		denies := func(row api.KeyState) bool { return row.Cause && (!row.OK || row.Wait > 0) }
+		denies := func(row api.KeyState) bool { return row.Wait > 0 || row.Cause && !row.OK }
 		if found.Verdict.Tone != "bad" && !slices.ContainsFunc(found.Keys, denies) {
 			return nil
 		}
-		return printf(out, "%s\n", escape.Line(found.Verdict.Headline))
+		return printVerdict(out, &found.Verdict)
 	})
 	if err != nil { // the change itself has succeeded
 		warn(cmd, "the caller may still be denied, because its lookup failed: "+err.Error())

@@ -43,7 +43,7 @@ func TestUsageOfATokenAfterAnOverride(t *testing.T) {
 				o.run(true, "peek --limit api --key sk_live", "would be denied")
 				o.run(true, "usage --limit api --key sk_live", "100%")
 				o.run(true, "ban --limit api --key sk_live --for 1h")
-				o.run(true, "unban --limit api --key sk_live", "used up its limit")
+				o.run(true, "unban --limit api --key sk_live", "used up the limit")
 			})
 		}
 	}

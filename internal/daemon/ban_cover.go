@@ -35,16 +35,6 @@ func (d *Daemon) sameCaller(n *naming) (others []*naming) {
 
 func countsCaller(uses []keyform.Use) bool { return fromFile(uses) && !countsNoCaller(uses) }
 
-// otherBans returns the other limits under which the key of n is banned.
-func (d *Daemon) otherBans(n *naming) (limits []string) {
-	for _, other := range d.sameCaller(n) {
-		if t := other.key(); d.node.Banned(t.Key, t.Base) {
-			limits = append(limits, t.Base.Name)
-		}
-	}
-	return limits
-}
-
 // banAdvice says which requests still pass once n is banned, and what would stop them, or returns "".
 // Any earlier ban counts, even a short one.
 func (d *Daemon) banAdvice(n *naming) string {

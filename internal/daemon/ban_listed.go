@@ -47,7 +47,6 @@ func listedBanRow(n *naming, b keyform.Ban) *lookupRow {
 	row := &lookupRow{target: *n.key()}
 	row.Limit, row.Key, row.LimitRate = b.Limit, n.name, n.key().Base.WithName("").String()
 	row.Banned, row.RetryAfter, row.BanLeft = true, api.Seconds(b.For), api.Seconds(b.For)
-	row.Warn(needsWholeKey)
 	return row
 }
 

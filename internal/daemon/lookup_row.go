@@ -120,18 +120,10 @@ func (d *Daemon) qualifyRow(ctx context.Context, row *lookupRow, n *naming, file
 		above = cheapest
 	}
 
-	if row.Banned && isUnrouted(n.uses) {
-		row.Warn(unroutedNote)
-	}
 	_, overridden := d.node.Override(n.key().Key, n.key().Counting(d.node))
-	if (row.Banned || overridden) && !row.Common && n.markIfNotAddress() {
-		row.Warn(notAddressNote)
-		if d.hides(n.key()) {
-			row.Key = d.shownKey(n.key())
-		}
-	}
-	if isRemoved(n.uses) {
-		row.Warn(removedNote)
+	isChanged := (row.Banned || overridden) && !row.Common
+	if isChanged && n.markIfNotAddress() && d.hides(n.key()) {
+		row.Key = d.shownKey(n.key())
 	}
 }
 

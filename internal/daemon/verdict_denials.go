@@ -170,8 +170,6 @@ func (d *denial) cause() string {
 		return fmt.Sprintf("the node that counts this caller under %s is unavailable", limit)
 	case d.WaitsFor == api.EventSlot:
 		return fmt.Sprintf("%s as many jobs running as %s allows, until one ends", has, limit)
-	case d.condition != "":
-		return fmt.Sprintf("%s used up %s%s (%s)", has, limit, until, d.condition)
 	}
 	return has + " used up " + limit + until
 }

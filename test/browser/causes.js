@@ -120,7 +120,7 @@ test('a ban and a spent quota each have their time', async () => {
   await headlineOf('bob');
   assert.match(await change('Ban'), /^Ban set for bob in quota.\nBanned: /);
   assert.equal(await textOf('#verdict'), 'Banned: the ban under the limit "quota" ends in 10 min, but this caller has also used up that limit, for another 2.4 h');
-  assert.match(await change('Unban'), /^Ban lifted.*reset it/);
+  assert.match(await change('Unban'), /^Ban lifted.*\nDenied: .*used up/);
   assert.equal(await send(bob), 429);
   await change('Reset usage');
   assert.equal(await send(bob), 200);
