@@ -28,11 +28,10 @@ func (f findings) verdict() (v verdict) {
 		v = f.verdictOfOne()
 	}
 
-	if r := v.selected; r != nil && !r.ofAddress {
-		// A rules file says which of its limits count callers, and a name means a caller unless only something else has it.
-		if idle != nil && (r.countsBy != "" || len(f.files.byFile) == 0) {
-			v.Headline += fmt.Sprintf(". Under %s, this name would be another caller, which has no usage", theLimits(idle...))
-		}
+	// A rules file says which of its limits count callers. Rules in Go do not, so the name can mean the idle one.
+	isOwnCause := v.selected != nil && !v.selected.ofAddress
+	if isOwnCause && idle != nil && len(f.files.byFile) == 0 {
+		v.Headline += fmt.Sprintf(". Under %s, this name would be another caller, which has no usage", theLimits(idle...))
 	}
 	v.Headline += f.doubt()
 	return v

@@ -130,13 +130,27 @@ func (d *denial) sentence() string {
 	return start + d.words + ": " + d.cause()
 }
 
+// subject names the key that is denied, which need not be the caller.
+func (d *denial) subject() string {
+	switch {
+	case d.Common:
+		return "all callers"
+	case d.ofAddress && strings.Contains(d.target.Key, "/"):
+		return "its network"
+	case d.ofAddress:
+		return "its address"
+	case d.kind == ofOtherCallers, d.countsBy != "":
+		return "this key"
+	}
+	return "this caller"
+}
+
 // cause says why requests are denied, and until when.
 func (d *denial) cause() string {
-	limit, who, has := theLimits(d.lookupRow), "this caller", "this caller has"
+	limit, who := theLimits(d.lookupRow), d.subject()
+	has := who + " has"
 	if d.Common {
-		who, has = "all callers", "all callers together have"
-	} else if d.kind == ofOtherCallers {
-		who, has = "this key", "this key has"
+		has = "all callers together have"
 	}
 	until := ""
 	if !math.IsInf(d.wait, 1) {
