@@ -28,9 +28,9 @@ var contentTypes = map[string]string{
 
 // A pageConfig serves the files of the status page, which loads it as config.json.
 type pageConfig struct {
-	API      string `json:"api"`       // URL of /v1/, relative to the page
-	ReadOnly bool   `json:"read_only"` // hide the admin controls
-	ListBans bool   `json:"list_bans"` // the viewer may call /v1/bans
+	API       string `json:"api"`         // URL of /v1/, relative to the page
+	ReadOnly  bool   `json:"read_only"`   // the viewer may change no key
+	CanLookUp bool   `json:"can_look_up"` // the viewer may call /v1/lookup and /v1/bans
 }
 
 // ServeHTTP serves the file named by the last element of the path, so it works under any prefix.
