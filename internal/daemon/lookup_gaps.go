@@ -42,19 +42,29 @@ func (d *Daemon) gapOf(l *lookup, n *naming, files cases, counted requests, anyR
 	case files.Address == "" && byAddress && !(isWhole && n.hasParts()) && !(n.fits() && best.fit >= keyform.Stored):
 		return gap{partial: anyRead, lacksIn: base}
 	case files.Caller != "" && files.Address != "" && n.name != names[len(names)-1]: // the last name has the limit's gap
-	case n.hasParts() && !isWhole:
-		return gap{partial: anyRead, lookUp: "its " + n.forms() + ", separated by spaces"}
-	case !anyRead && len(n.uses) == 0:
-		return gap{lookUp: "its whole key, as one value"}
-	case !anyRead, countsNoCaller(n.uses) && stateless: // such as an organization
-		if wildcard, found := strings.CutPrefix(n.forms(), "path "); found {
-			return gap{partial: anyRead, lookUp: "the value of {" + wildcard + "} in its URL"}
-		}
-		return gap{partial: anyRead, lookUp: "its " + n.forms()}
+	case n.hasParts() && !isWhole, !anyRead:
+		return gap{partial: anyRead, lookUp: n.wholeKey()}
+	case countsNoCaller(n.uses) && stateless: // such as an organization
+		return gap{partial: true, lookUp: n.wholeKey()}
 	case best.Limit.Mode == stint.Local && d.node.Addr() != "":
-		return gap{partial: true, lookUp: "it on each node, because with mode=local each has its own count"}
+		return gap{partial: true, lookUp: "this key on each node, because with mode=local each has its own count"}
 	}
 	return gap{}
+}
+
+// wholeKey says what an operator must look up under the limit of n.
+func (n *naming) wholeKey() string {
+	forms := n.forms()
+	isUnnamed := forms == "" || slices.Contains(strings.Fields(forms), keyform.Unnamed)
+	switch wildcard, inPath := strings.CutPrefix(forms, "path "); {
+	case isUnnamed:
+		return "its key as stint top lists it"
+	case n.hasParts():
+		return "its " + forms + ", separated by spaces"
+	case inPath:
+		return "the value of {" + wildcard + "} in its URL"
+	}
+	return "its " + forms
 }
 
 // gapAdvice returns one sentence for each thing to look up instead, which names the limits that it would check.
