@@ -21,6 +21,7 @@ var contextKeyOwners = []string{
 	"httplimit", "rules", "internal/daemon/rlserver", // values that belong to a request
 	"internal/engine/storeapi/request.go", // what the Store interface has no arguments for
 	"strict/upload.go",                    // marks the calls of one batch; no other package reads it
+	"strict/worker.go",                    // adds no key: it passes its caller's values on
 }
 
 // setInInit lists all that init functions may do: assign to these variables.
