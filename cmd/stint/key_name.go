@@ -3,14 +3,12 @@ package main
 import (
 	"cmp"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/keyform"
 	"github.com/stint-go/stint/internal/text/escape"
-	"github.com/stint-go/stint/internal/text/redact"
 )
 
 const keyHelp = `
@@ -50,31 +48,12 @@ func (k *named) report(cmd *cobra.Command, out io.Writer, s api.Subject, done, u
 	if s.Unchanged {
 		done = unchanged
 	}
-	return printf(out, "%s\nkey: %s\n", done, shown(cmp.Or(s.CountedAs, k.key())))
+	return printf(out, "%s\nkey: %s\n", done, shownSubject(s, k.key()))
 }
 
-// reportFreed is report for a change that should let the caller in. If something else still denies it, the
-// verdict of its lookup follows.
-func (k *named) reportFreed(cmd *cobra.Command, out io.Writer, s api.Subject, done, unchanged string) error {
-	if err := k.report(cmd, out, s, done, unchanged); err != nil {
-		return err
-	}
-	name := k.key()
-	if redact.IsDigest(s.CountedAs) || redact.IsLabel(s.CountedAs) { // another limit could send a secret to Redis as text
-		name = s.CountedAs
-	}
-	var found api.LookupResponse
-	err := k.get(cmd, api.LookupPath(name, ""), &found, func(out io.Writer) error {
-		denies := func(row api.KeyState) bool { return row.Wait > 0 || row.Cause && !row.OK }
-		if found.Verdict.Tone != "bad" && !slices.ContainsFunc(found.Keys, denies) {
-			return nil
-		}
-		return printVerdict(out, &found.Verdict)
-	})
-	if err != nil { // the change itself has succeeded
-		warn(cmd, "the caller may still be denied, because its lookup failed: "+err.Error())
-	}
-	return nil
+// shownSubject returns the key that s is about, which was given as typed.
+func shownSubject(s api.Subject, typed string) string {
+	return shownParts(cmp.Or(s.CountedAs, typed), s.KeyText)
 }
 
 func warn(cmd *cobra.Command, text string) {

@@ -90,7 +90,7 @@ func warnOfDoubts(cmd *cobra.Command, rows []api.KeyUsage) {
 	doubtful := slices.DeleteFunc(slices.Clone(rows), func(u api.KeyUsage) bool { return u.Warning == "" })
 	if len(doubtful) > 0 {
 		first := doubtful[0]
-		warn(cmd, fmt.Sprintf("%d of %d keys, such as %s: %s", len(doubtful), len(rows), shown(cmp.Or(first.CountedAs, first.Key)), first.Warning))
+		warn(cmd, fmt.Sprintf("%d of %d keys, such as %s: %s", len(doubtful), len(rows), shownSubject(first.Subject, first.Key), first.Warning))
 	}
 }
 
@@ -250,7 +250,7 @@ func writeUsageTable(out io.Writer, rows []api.KeyUsage) error {
 		}
 		quota, percent, end := usageCells(u.Usage, "-")
 		if translated {
-			end += "\t" + shown(cmp.Or(u.CountedAs, u.Key))
+			end += "\t" + shownSubject(u.Subject, u.Key)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", shown(u.Key), used, quota, percent, end)
 	}

@@ -66,6 +66,7 @@ func (d *Daemon) unbanListed(w http.ResponseWriter, r *http.Request, name string
 	c := &change{naming: &naming{name: name, choice: choice{best: []candidate{listed}}}, ctx: r.Context(), target: &listed.Target}
 	d.warnOfReach(c, banChange)
 	d.audit(r, "unban", c)
+	d.warnIfStillDenied(r, c)
 	return succeed(w, api.OKResponse{OK: true, Subject: c.Subject})
 }
 

@@ -89,9 +89,9 @@ func (f findings) doubt() string {
 	case f.listed == api.ListedBlock, f.files.Caller+f.files.Address == "", !f.missingValueMatters():
 		return ""
 	case f.files.Address == "":
-		return ". Add its address, which could change that"
+		return "Add its address, which could change that."
 	}
-	return ". That is for anonymous requests: add the caller's key or ID"
+	return "That is for anonymous requests: add the caller's key or ID."
 }
 
 // missingValueMatters reports whether a list, a tier or a limit goes by the value that the lookup lacks.

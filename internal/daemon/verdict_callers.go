@@ -1,12 +1,11 @@
 package daemon
 
-import (
-	"fmt"
-	"slices"
-)
+import "slices"
 
 // One name can stand for several callers: an API key and an ID, or account 20 and API key 20. This file gives each
 // its own verdict, so that none is blamed for another's usage.
+
+const twoCallers = "This name is two callers, so see below what each gets"
 
 // A namesake is one of those callers.
 type namesake struct {
@@ -31,9 +30,11 @@ func (f findings) verdict() (v verdict) {
 	// A rules file says which of its limits count callers. Rules in Go do not, so the name can mean the idle one.
 	isOwnCause := v.selected != nil && !v.selected.ofAddress
 	if isOwnCause && idle != nil && len(f.files.byFile) == 0 {
-		v.Headline += fmt.Sprintf(". Under %s, this name would be another caller, which has no usage", theLimits(idle...))
+		v.add("Under %s, this name would be another caller, which has no usage.", theLimits(idle...))
 	}
-	v.Headline += f.doubt()
+	if doubt := f.doubt(); doubt != "" { // it refers to the headline
+		v.Details = slices.Insert(v.Details, 0, doubt)
+	}
 	return v
 }
 
@@ -44,7 +45,7 @@ func (f findings) verdictOfEach(callers []namesake, shared []*lookupRow) (v verd
 		f.rows = slices.Concat(c.rows, shared)
 		one := f.verdictOfOne()
 		if v.add("%s: %s.", c.label, one.Headline); one.Tone != "good" {
-			v.Headline, v.Tone = "This name is two callers, so see below what each gets", "warn"
+			v.Headline, v.Tone = twoCallers, "warn"
 		}
 	}
 	return v

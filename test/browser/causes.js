@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { errors, eventually, lookUp, page, press, screenshots, shows } from './driver.js';
+import { details, errors, eventually, lookUp, page, press, screenshots, shows } from './driver.js';
 
 /**
  * @type {{one: string, two: string, rules: string}}
@@ -152,7 +152,8 @@ test('an ID does not clear the limit per address', async () => {
   for (let i = 0; i < 5; i++) await send({ ...office, 'X-User': `clerk-${i}` }, '/', 8);
   const clerk = { ...office, 'X-User': 'clerk-0' };
   assert.equal(await send(clerk), 429);
-  assert.match(await headlineOf('clerk-0'), /^Allowed: .*Add its address/);
+  assert.match(await headlineOf('clerk-0'), /^Allowed: /);
+  assert.match(await details(), /^Add its address/);
   await shows('#matches li', /client.*Not checked/s);
   await screenshots('unchecked');
   assert.match(await headlineOf('198.51.100.7'), /^Denied on every route except \/report: .*"client"/);
@@ -195,7 +196,7 @@ test('a shared limit of one route denies only that route', async () => {
   const dora = caller('dora');
   assert.equal(await send(dora), 200);
   assert.match(await headlineOf('dora'), /^Denied on \/report: all callers together have used up the limit "export"/);
-  assert.match(await textOf('#verdict'), /Add its address/);
+  assert.match(await details(), /^Add its address/);
   assert.match(await headlineOf('sk_a'), /^Denied: .*suspended/);
   await post(one, 'reset', { limit: 'export', key: '' });
   assert.equal(await send(dora, '/report'), 200);
@@ -261,12 +262,12 @@ test('a tier that a header chooses is not guessed', async () => {
   await edit('default_tier: free', 'default_tier: free\ntier_header: X-Tier');
   const [healthy, suspended, free] = [{ ...caller('fay'), 'X-Tier': 'pro' }, { ...caller('gus'), 'X-Tier': 'suspended' }, caller('hal')];
   assert.deepEqual([await send(healthy), await send(suspended), await send(free, '/', 11)], [200, 429, 429]);
-  const doubt = '. Add its address, which could change that';
   for (const name of ['fay', 'gus']) {
-    assert.equal(await headlineOf(name), "Depends on the caller's tier, which Stint cannot see: allowed in free or pro; denied in suspended" + doubt);
+    assert.equal(await headlineOf(name), "Depends on the caller's tier, which Stint cannot see: allowed in free or pro; denied in suspended");
   }
   await screenshots('unknown-tier');
-  assert.match(await headlineOf('hal'), /^Depends on the caller's tier.* If its tier is free, it is denied: .*"quota", for another 2.4 h\. Add its address/);
+  assert.match(await headlineOf('hal'), /^Depends on the caller's tier.* If its tier is free, it is denied: .*"quota", for another 2.4 h$/);
+  assert.match(await details(), /^Add its address/);
   await change('Reset usage');
   assert.equal(await send(free), 200);
 });

@@ -9,7 +9,7 @@ export const TIMEOUT_MS = 45_000;
 
 export const browser = await chromium.launch({ executablePath: JSON.parse(process.argv[2] ?? '').browser, args: ['--disable-gpu', '--disable-quic'] });
 after(() => browser.close());
-export const page = await browser.newPage();
+export const page = await browser.newPage({ ignoreHTTPSErrors: true });
 page.setDefaultTimeout(TIMEOUT_MS);
 
 /** @type {string[]} */
@@ -52,6 +52,11 @@ export async function lookUp(key, limit = '', address = '') {
   await page.getByLabel('Limit', { exact: true }).fill(limit);
   await page.getByLabel('Key', { exact: true }).fill(key);
   await page.keyboard.press('Enter');
+}
+
+/** Returns the sentences below the headline. */
+export function details() {
+  return page.locator('#verdict-details').innerText();
 }
 
 /**

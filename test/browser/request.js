@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { beforeEach, test } from 'node:test';
-import { errors, eventually, lookUp, page, press, screenshots, shows } from './driver.js';
+import { details, errors, eventually, lookUp, page, press, screenshots, shows } from './driver.js';
 
 /** @type {{proxy: string, service: string, servicePage: string, fallback: string, fallbackPage: string}} */
 const { proxy, service, servicePage, fallback, fallbackPage } = JSON.parse(process.argv[2] ?? '');
@@ -52,12 +52,14 @@ function textOf(selector) {
 
 test('the lists decide by address too, and a lookup without one says so', async () => {
   assert.deepEqual([await send('shop'), await send('shop', { address: '198.51.100.9' })], [200, 403]);
-  assert.match(await headlineOf('shop'), /^good: Allowed.*Add its address/);
+  assert.match(await headlineOf('shop'), /^good: Allowed/);
+  assert.match(await details(), /^Add its address/);
   assert.match(await headlineOf('shop', '198.51.100.9'), /^bad: Blocked/);
   assert.equal(await headlineOf('shop', HOME), 'good: Allowed: this caller is within the limits below');
 
   assert.deepEqual([await send('spent', { count: 21 }), await send('spent', { address: '10.20.1.1' })], [429, 200]);
-  assert.match(await headlineOf('spent'), /^bad: Denied.*Add its address/);
+  assert.match(await headlineOf('spent'), /^bad: Denied/);
+  assert.match(await details(), /^Add its address/);
   assert.match(await headlineOf('spent', '10.20.1.1'), /^good: Allowed.*allow list$/);
 });
 
@@ -78,7 +80,7 @@ test('the ban of an address is one row, which one Unban removes', async () => {
   await page.locator('#top .key', { hasText: address }).press('Enter');
   await page.locator('#result:focus').waitFor();
   await change('Reset usage');
-  assert.match(await change('Ban'), /\nBanned: .*That is for anonymous requests/);
+  assert.match(await change('Ban'), /\nBanned: .*\nThat is for anonymous requests/);
   assert.equal(await send('', { address }), 429);
   await page.reload();
   await shows('#bans', /^1$/);
