@@ -5,7 +5,7 @@ package replica
 
 // ProcessBoundTTL is the TTL with which a node asks for slots that end with its process, such as those of a request
 // that it is serving. It is 30 s and one nanosecond. That nanosecond is how the key's owner knows them, because an owner
-// rejects a request with a field that it does not know. No other caller has a reason for such a TTL.
+// of version 0.25.0 rejects a request with a field that it does not know. No other caller has a reason for such a TTL.
 const ProcessBoundTTL = 30_000_000_001
 
 // BindToProcess returns the ID for a hold of slots with the given TTL, which the node holder has asked for. id is from
