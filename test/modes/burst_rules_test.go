@@ -91,6 +91,7 @@ type burstOutcome struct {
 	banned           [4]bool // by rule
 	longestWait      time.Duration
 	bystandersDenied int
+	bystandersWait   time.Duration // the longest
 }
 
 func (o burstOutcome) hasBan() bool { return slices.Contains(o.banned[:], true) }
@@ -154,6 +155,9 @@ func (s *burstService) call(node int, caller string) {
 	switch {
 	case caller != "caller" && !ok:
 		s.bystandersDenied++
+		for _, d := range into {
+			s.bystandersWait = max(s.bystandersWait, d.RetryAfter)
+		}
 	case caller == "caller" && ok:
 		s.allowed++
 	case caller == "caller":
@@ -292,10 +296,20 @@ func hasClearOrder(rules []burstRule, known float64) bool {
 	return rivals == 1
 }
 
-// storeOrders reports whether the store has no two rules, or spends a second round trip on their order; see Node.TakeAll.
-func storeOrders(rules []burstRule) bool {
+// briefDenial returns for how long a burst may deny callers that one process would serve. TakeAll's godoc permits that
+// "briefly", and only among strict limits of which none can deny anyone for an hour or ban them.
+func briefDenial(rules []burstRule) (longest time.Duration) {
 	stored := slices.DeleteFunc(slices.Clone(rules), func(b burstRule) bool { return b.limit.Mode != stint.Strict })
-	return len(stored) < 2 || slices.ContainsFunc(stored, func(b burstRule) bool { return b.limit.Ban > 0 || b.limit.Per >= time.Hour })
+	for _, rule := range stored {
+		if rule.limit.Ban > 0 {
+			return 0
+		}
+		longest = max(longest, rule.limit.Per)
+	}
+	if len(stored) < 2 || longest >= time.Hour {
+		return 0
+	}
+	return longest
 }
 
 func TestRandomBurstsAgreeWithOneProcess(t *testing.T) {
@@ -322,13 +336,14 @@ func TestRandomBurstsAgreeWithOneProcess(t *testing.T) {
 					faults = append(faults, "a false ban")
 				}
 			}
-			if !got.hasBan() && got.longestWait > 2*want.longestWait+time.Second {
+			brief := briefDenial(got.rules)
+			if !got.hasBan() && got.longestWait > max(2*want.longestWait+time.Second, brief) {
 				faults = append(faults, "too long a wait")
 			}
-			if got.bystandersDenied > 0 && want.bystandersDenied == 0 {
+			if got.bystandersWait > brief && want.bystandersDenied == 0 {
 				faults = append(faults, "a denied bystander")
 			}
-			isClear := hasClearOrder(rules, known) && storeOrders(got.rules)
+			isClear := hasClearOrder(rules, known)
 			if got.allowed > want.allowed+1 { // the replicas need a few milliseconds, in which a bucket refills
 				r.Errorf("%+v: %d calls passed, and %d on one process", rules, got.allowed, want.allowed)
 			} else if isClear && len(faults) > 0 {

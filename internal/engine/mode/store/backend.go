@@ -41,7 +41,7 @@ type BackendRequest struct {
 	Sequence   uint64 // of the pending write; 0 if there is none
 	Seen       int64  // the usage to start from if the backend has no record; see restore.go
 	Charge     bool   // the pending write includes a charge
-	Ordered    bool   // in a TakeAll, this key should decide before the others; see [op.Compare]
+	Ordered    bool   // in a TakeAll, this key should decide before the others; see [op.StoreKeepsOrder]
 
 	countedAt int64        // when Seen was counted
 	recount   func() int64 // returns Seen after an idle period, whose end may reveal a loss
