@@ -1,6 +1,9 @@
 package main
 
 import (
+	"fmt"
+	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +45,37 @@ func TestCommandsSendNoSecretToRedis(t *testing.T) {
 	}
 	o.expect(secret, 200)
 	if log := strings.Join(redis.Ask("SLOWLOG", "GET", "10000"), " "); strings.Contains(log, secret) || !strings.Contains(log, ":api") {
+		t.Errorf("want only the digest among Redis's commands: %.2000s", log)
+	}
+}
+
+// The warning after a change reads the key under other limits too, but not the secret that is one part of it.
+func TestChangeOfAJoinedKeySendsNoSecretToRedis(t *testing.T) {
+	const secret = "sk_live_1"
+	redis := redistest.Start(t)
+	redis.Do("CONFIG", "SET", "slowlog-log-slower-than", "0")
+	redis.Do("CONFIG", "SET", "slowlog-max-len", "10000")
+	config := filepath.Join(t.TempDir(), "rules.yaml")
+	writeFile(t, config, `
+caller: [header X-User, address]
+trusted_proxies: none
+limits:
+  pair: {limit: 5/h mode=strict, key: [address, secret X-Api-Key]}
+  bill: 5/h mode=strict
+  client: {limit: 5/h, key: address}
+  office: {limit: 5/h mode=strict, key: address}
+routes: {default: [pair, bill, client, office]}`)
+	p := serveProcess(t, "one", "--redis", redis.URL(), "--config", config)
+	for limit, key := range map[string]string{"pair": "192.0.2.1 " + secret, "client": secret} {
+		for _, operation := range []string{"reset", "unban"} {
+			resp, err := http.Post("http://"+p.http+"/v1/"+operation, "application/json", strings.NewReader(fmt.Sprintf(`{"limit": %q, "key": %q}`, limit, key)))
+			if err != nil || resp.StatusCode != http.StatusOK {
+				t.Fatal(resp, err)
+			}
+			resp.Body.Close()
+		}
+	}
+	if log := strings.Join(redis.Ask("SLOWLOG", "GET", "10000"), " "); strings.Contains(log, secret) || !strings.Contains(log, ":pair") {
 		t.Errorf("want only the digest among Redis's commands: %.2000s", log)
 	}
 }

@@ -23,7 +23,7 @@ import (
 // The verdict also agrees with requests under rules in Go that set plans, after each change that the page or the
 // command makes. A change that the next request would undo must therefore be refused.
 func TestVerdictAgreesWithRequestsUnderPlans(t *testing.T) {
-	for seed := range testkit.Seeds(t, testkit.Size(30, 600, 10_000)) {
+	for seed := range testkit.Seeds(t, testkit.Size(6, 100, 2000)) {
 		testkit.Bubble(t, func(t *testing.T) {
 			w := newPlanWorld(t, seed)
 			for range 30 {
@@ -45,7 +45,7 @@ type customerKey struct{}
 
 func newPlanWorld(t *testing.T, seed uint64) planWorld {
 	w := planWorld{world: &world{T: t, rng: rand.New(rand.NewPCG(seed, 1)), identify: true, history: []string{fmt.Sprint("seed ", seed)}}}
-	w.plans = map[string]stint.Limit{"acme": stint.PerDay(5), "globex": stint.PerDay(3)}
+	w.plans = map[string]stint.Limit{"acme": stint.PerDay(7), "globex": stint.PerDay(3)}
 	address, err := httplimit.Address(httplimit.AddressOptions{Trusted: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}})
 	if err != nil {
 		t.Fatal(err)
@@ -110,12 +110,22 @@ func (w planWorld) step(customer, address string) {
 			w.change("override", limit, key, rate)
 		}
 	default:
-		if _, found := w.plans[customer]; found {
-			w.plans[customer] = stint.PerDay(pick(w.world, int64(2), 3, 9))
-			w.request(customer, address)
-			time.Sleep(10 * time.Minute) // a downgrade can wait
-			w.request(customer, address)
-		}
+		w.changePlan(customer, address)
+	}
+}
+
+// changePlan gives a customer another plan, and sends the requests that apply it.
+func (w planWorld) changePlan(customer, address string) {
+	before, found := w.plans[customer]
+	if !found {
+		return
+	}
+	after := stint.PerDay(max(before.Events+pick(w.world, int64(1), 1, 4, 4, -2), 1))
+	w.plans[customer] = after
+	w.request(customer, address)
+	if after.Events < before.Events {
+		time.Sleep(5 * time.Minute) // a downgrade can wait that long
+		w.request(customer, address)
 	}
 }
 

@@ -5,8 +5,6 @@ import "slices"
 // One name can stand for several callers: an API key and an ID, or account 20 and API key 20. This file gives each
 // its own verdict, so that none is blamed for another's usage.
 
-const twoCallers = "This name is two callers, so see below what each gets"
-
 // A namesake is one of those callers.
 type namesake struct {
 	label string
@@ -45,7 +43,7 @@ func (f findings) verdictOfEach(callers []namesake, shared []*lookupRow) (v verd
 		f.rows = slices.Concat(c.rows, shared)
 		one := f.verdictOfOne()
 		if v.add("%s: %s.", c.label, one.Headline); one.Tone != "good" {
-			v.Headline, v.Tone = twoCallers, "warn"
+			v.Headline, v.Tone = "This name is two callers, so see below what each gets", "warn"
 		}
 	}
 	return v

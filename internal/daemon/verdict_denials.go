@@ -139,6 +139,8 @@ func (d *denial) subject() string {
 		return "its network"
 	case d.ofAddress:
 		return "its address"
+	case isAddress(d.target.Key) && strings.Contains(d.target.Key, "/"):
+		return "this network"
 	case d.kind == ofOtherCallers, d.countsBy != "":
 		return "this key"
 	}
