@@ -41,6 +41,34 @@ func TestLookupSeparatesTheKeysOfTwoRules(t *testing.T) {
 	o.run(true, "peek --key 20", "two callers", `Under the limit "account": Denied`, `Under the limit "key": Allowed`)
 }
 
+// The rules give a request different keys, but their forms show that one caller has both.
+func TestLookupJoinsTwoFormsOfOneName(t *testing.T) {
+	user, address := httplimit.BasicUser(), httplimit.Key{}
+	for _, other := range []httplimit.Key{user.Or(address), httplimit.Join(user, address), user.Hashed()} {
+		node := stinttest.Node(t)
+		o := onCallAt(t, node, nil, httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{
+			{Limit: stint.PerDay(9).WithName("plain"), Key: user},
+			{Limit: stint.PerDay(1).WithName("other"), Key: other},
+		}}))
+		o.expect("acme", 200, 429)
+		if out := o.run(true, "peek --key acme --address 192.0.2.1", `has used up the limit "other"`); strings.Contains(out, "two callers") {
+			t.Errorf("acme is one caller: %s", out)
+		}
+	}
+}
+
+// A limit that counts callers can still count a named caller by its address.
+func TestLookupFindsTheAddressUnderALimitByCaller(t *testing.T) {
+	for _, file := range []string{
+		"caller: address\nlimits: {api: 1/h}\nroutes: {default: api}",
+		"caller: [user, address]\nlimits: {api: 1/h}\nroutes: {default: {limits: api, key: address}, /own: api}",
+	} {
+		o := onCallWithFile(t, file, httplimit.Options{})
+		o.expect("acme", 200, 429)
+		o.run(true, "peek --key acme --address 192.0.2.1", `its address has used up the limit "api"`)
+	}
+}
+
 func TestPeekTakesAnAddress(t *testing.T) {
 	o := onCallWithFile(t, "caller: user\nblock: [198.51.100.0/24]\nlimits: {api: 1/h, day: 1/day}\nroutes: {default: [api, day]}", httplimit.Options{})
 	o.expect("acme", 200, 429)

@@ -104,13 +104,18 @@ func (d *Daemon) counted(files cases, n *naming, match func(keyform.Take) bool) 
 	tiers, cases := files.tiersOf(n), map[*keyform.Case]bool{}
 	for _, use := range n.uses {
 		// A limit by caller counts an address only for anonymous requests.
-		file := files.byFile[use.Rules]
-		notAsCaller := files.Caller != "" && fallbackValue(n.name) == files.Address && (file.Names || use.Rules == nil && n.isAddress())
-		if notAsCaller && use.Rules == nil && !use.Form.Is(keyform.Address) {
+		file, inGo := files.byFile[use.Rules], use.Rules == nil
+		isAddressOfNamed := files.Caller != "" && fallbackValue(n.name) == files.Address
+		fallsBackInGo := inGo && n.isAddress() && !use.Form.Is(keyform.Address)
+		if isAddressOfNamed && fallsBackInGo {
 			continue
 		}
+		notAsCaller := isAddressOfNamed && file.Names // otherwise every caller is its address
 		counts := func(t keyform.Take) bool {
-			return t.Base == use.Base && match(t) && (!notAsCaller || t.Key == keyform.SomeAddress || t.Key == "")
+			if notAsCaller && t.Key != keyform.SomeAddress && t.Key != "" {
+				return false
+			}
+			return t.Base == use.Base && match(t)
 		}
 		for _, c := range file.ByBase[use.Base] {
 			if (c.Tier == "" || slices.Contains(tiers, c.Tier)) && slices.ContainsFunc(c.Takes, counts) {
