@@ -45,40 +45,33 @@ func TestOwnerLearnsOfARewrittenPlanAtOnce(t *testing.T) {
 		here, there := nodes[0].Limiter(limit), nodes[1].Limiter(limit)
 		r.Sync()
 
-		knownThere := func(key string) bool {
-			_, ours, _ := here.RegularOverride(key)
-			_, theirs, _ := there.RegularOverride(key)
-			return ours.Equal(theirs)
-		}
-		ownedThere := 0
-		for customer := range 10 {
-			key, start := fmt.Sprint(customer), time.Now()
-			if err := here.SetOverride(r.Context(), key, paid, start.Add(time.Hour)); err != nil {
+		var key string
+		for customer := 0; key == ""; customer++ {
+			if customer == 100 {
+				r.Fatal("the other node owns none of the keys")
+			}
+			start := time.Now()
+			if err := here.SetOverride(r.Context(), fmt.Sprint(customer), paid, start.Add(time.Hour)); err != nil {
 				r.Fatal(err)
 			}
-			if time.Since(start) == 0 { // no round trip
-				continue
+			if time.Since(start) > 0 { // a round trip to the owner
+				key = fmt.Sprint(customer)
 			}
-			ownedThere++
+		}
+		expectKnown := func(what string, plan stint.Limit) {
+			_, before, _ := here.RegularOverride(key)
+			here.WithPlan(plan).LimitFor(key)
+			_, ours, _ := here.RegularOverride(key)
+			if _, theirs, _ := there.RegularOverride(key); ours.Equal(before) || !theirs.Equal(ours) {
+				r.Errorf("%s: the override's time went from %v to %v, and the owner has %v, want a write that it knows", what, before, ours, theirs)
+			}
+		}
 
-			here.WithPlan(paid).LimitFor(key)
-			if !knownThere(key) {
-				r.Errorf("the owner of %s lacks the renewal of an override that was about to end", key)
-			}
-			here.WithPlan(paid).AllowN(key, 100)
-			here.WithPlan(limit).LimitFor(key)
-			if own, _, _ := here.RegularOverride(key); own.Limit.Events != paid.Events || !knownThere(key) {
-				r.Errorf("the owner of %s lacks the dispute over %v", key, own.Limit)
-			}
-			time.Sleep(time.Minute / 2)
-			here.WithPlan(paid).LimitFor(key)
-			if !knownThere(key) {
-				r.Errorf("the owner of %s lacks the confirmation of a disputed plan", key)
-			}
-		}
-		if ownedThere == 0 {
-			r.Error("the other node owns none of the keys")
-		}
+		expectKnown("renewal of an override that is about to end", paid)
+		here.AllowN(key, 100)
+		expectKnown("dispute", limit)
+		time.Sleep(time.Minute / 2)
+		expectKnown("confirmation", paid)
 	})
 }
 

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
+	"github.com/stint-go/stint/strict"
 )
 
 // perYear returns a bucket that refills too slowly for a test to notice.
@@ -116,21 +118,30 @@ func TestRestoringUsageInRedis(t *testing.T) {
 
 // A replica checks for a crossing reset shortly after it has restored usage. The program may have closed its client by then.
 func TestStoppedReplicaRefundsNoRestoredUsage(t *testing.T) {
-	gossipAndRedis := setup{mode: stint.Strict, gossip: true}
-	c := &trio{setup: gossipAndRedis, redis: redisFor(t, gossipAndRedis)}
-	c.run(t, func(c *trio) {
-		calls := c.limiters(perYear(10).WithName("calls").WithMode(stint.Strict))[0]
+	redis := &watchedRedis{VirtualClient: redistest.Start(t).VirtualClient()}
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		store, err := strict.New(redis, nil)
+		if err != nil {
+			r.Fatal(err)
+		}
+		open := func(host int) *stint.Node {
+			cfg := r.Config(host)
+			cfg.Strict, cfg.SyncInterval = store, time.Second // the check then follows the stop
+			return r.Open(cfg)
+		}
+		node := open(0)
+		r.AwaitCluster(node, open(1))
+
+		calls := node.Limiter(perYear(10).WithName("calls").WithMode(stint.Strict))
 		calls.WithPlan(perYear(1000)).AllowN("acme", 800)
 		calls.WithPlan(perYear(790)).Peek("acme")
 		calls.WithPlan(perYear(1000)).Peek("acme")
-		_, err := calls.Reset(c.Context(), "acme")
-		c.must(err)
-		c.Kill(0, c.nodes[0])
-
-		before := c.redisCalls.Load()
-		time.Sleep(time.Second)
-		if got := c.redisCalls.Load() - before; got != 0 {
-			c.Errorf("got %d calls after the replica had stopped, want 0", got)
+		if _, err := calls.Reset(r.Context(), "acme"); err != nil {
+			r.Fatal(err)
+		}
+		node.Stop()
+		if got := redis.countDuring(countRecord, func() { time.Sleep(3 * time.Second) }); got != 0 {
+			r.Errorf("got %d calls after the replica had stopped, want 0", got)
 		}
 	})
 }

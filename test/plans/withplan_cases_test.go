@@ -25,6 +25,17 @@ func TestDefaultPlanOfASwitchedOffLimit(t *testing.T) {
 	})
 }
 
+func TestDisputeOverTheDefaultPlan(t *testing.T) {
+	free := stint.PerDay(100)
+	solo{limit: free}.run(t, "delays the next downgrade", func(s *solo) {
+		s.name(stint.PerDay(20))
+		s.name(stint.PerDay(10))
+		s.name(free)
+		s.name(stint.PerDay(10))
+		s.expectQuota(free.Events)
+	})
+}
+
 func TestSuspendedKeyShowsItsBan(t *testing.T) {
 	solo{limit: stint.PerDay(100)}.run(t, "zero a day", func(s *solo) {
 		s.must(s.calls.Ban(s.Context(), soloKey, time.Hour))
