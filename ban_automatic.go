@@ -58,7 +58,7 @@ func (l *Limiter) judgeDenial(ctx context.Context, peek *op.Request, d *Decision
 	case d.RetryAfter == Never: // the request is larger than the limit's capacity, whatever the key has used
 	case d.Source == SourceFallback && s.fallback.Policy() == fallback.Closed: // that denies every key
 		return noBan
-	case d.Source != SourceFallback && !def.Slots && l.overflowed(peek.Hash, now):
+	case !def.Slots && l.overflowed(peek.Hash, d.Source, now):
 		return noBan
 	case l.deniedByHolds(peek, d.Source, res):
 		return noBan
