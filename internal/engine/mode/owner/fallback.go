@@ -12,11 +12,12 @@ func (l *Limit) fallBack(req *op.Request, res *op.Result, cause error) error {
 	switch {
 	case req.Kind == op.Charge:
 		c.exec.Record(req) // a charge counts under every policy, which only chooses the result below
-	case cause == errOutcomeUnknown && refunds(req) && req.Kind != op.Reset:
-		// The owner may have made the refund, so making it here could refund twice. A reset is safe to
-		// repeat, because concurrent resets refund only once.
-		return cause
 	case refunds(req):
+		ownerMayHaveRefunded := cause == errOutcomeUnknown
+		safeToRepeat := req.Kind == op.Reset // concurrent resets refund only once
+		if ownerMayHaveRefunded && !safeToRepeat {
+			return cause
+		}
 		c.expectRefund(req.Hash)
 		return c.exec.Do(req, res)
 	}
