@@ -28,14 +28,26 @@ const (
 //go:noinline
 func (l *Limiter) banIfExceeded(ctx context.Context, key string, n int64, d *Decision, res *op.Result) {
 	length := l.state.current.Load().Ban
-	if length == 0 || d.Banned || callopt.BansNothing(ctx) {
+	if length == 0 {
 		return
 	}
+	if d.Banned { // a denial does not extend a ban
+		return
+	}
+	if callopt.BansNothing(ctx) {
+		return
+	}
+
 	ctx = context.WithoutCancel(ctx) // disconnecting must not avoid the ban
 	peek := l.request(op.Peek, key, n)
-	verdict := l.judgeDenial(ctx, &peek, d, res)
-	if verdict == hadBan || verdict == startBan && l.banAutomatically(ctx, key, length) {
-		d.Banned, d.Remaining = true, 0
+	switch l.judgeDenial(ctx, &peek, d, res) {
+	case hadBan:
+		d.Banned = true
+	case startBan:
+		d.Banned = l.banAutomatically(ctx, key, length)
+	}
+	if d.Banned {
+		d.Remaining = 0
 		d.RetryAfter = max(d.RetryAfter, length)
 		d.ResetAfter = max(d.ResetAfter, length)
 	}
@@ -73,7 +85,11 @@ func (l *Limiter) judgeDenial(ctx context.Context, peek *op.Request, d *Decision
 // final. It asks no owner or store.
 func (l *Limiter) deniedByHolds(req *op.Request, source Source, res *op.Result) bool {
 	switch {
-	case res.Exhausted || req.Limit.Def().Slots || !req.Limit.ExpectsHolds():
+	case res.Exhausted: // the owner has ruled that out, and this node's replica may still lack the usage
+		return false
+	case req.Limit.Def().Slots:
+		return false
+	case !req.Limit.ExpectsHolds():
 		return false
 	case l.state.inStore() && source != SourceFallback: // the table can lack the usage behind that denial for good
 		return res.OpenHolds
@@ -95,9 +111,13 @@ func (l *Limiter) banAutomatically(ctx context.Context, key string, length time.
 	req := l.request(op.Ban, key, 0)
 	req.TTL = int64(length)
 	stored, needsCopy := l.banInStore(ctx, &req)
-	if !needsCopy || n.now() < s.bansFullUntil.Load() {
+	if !needsCopy {
 		return stored
 	}
+	if n.now() < s.bansFullUntil.Load() { // there was no room less than a second ago
+		return stored
+	}
+
 	label := local.Label(req.Key, s.hidden.Load())
 	var err error
 	n.withEngine(func(now int64) { err = n.engine.BanAutomatically(now, req.Limit, req.Hash, label, now+req.TTL) })
@@ -108,7 +128,9 @@ func (l *Limiter) banAutomatically(ctx context.Context, key string, length time.
 	// There is no room for the ban. Stop trying for a second, so that a flood of denials does not contend for the
 	// node's lock. Warn only at the start of a flood.
 	lastFull := s.bansFullUntil.Swap(now + int64(time.Second))
-	if lastFull == 0 || now-lastFull > int64(time.Minute) {
+	firstFlood := lastFull == 0
+	lastFloodEnded := now-lastFull > int64(time.Minute)
+	if firstFlood || lastFloodEnded {
 		n.cfg.Logger.Warn("too many automatic bans: denying further keys without banning them", "limit", s.name)
 	}
 	return stored
