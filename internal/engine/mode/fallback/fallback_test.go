@@ -61,6 +61,21 @@ func TestTakeOfSlotsLeavesTheEngineAlone(t *testing.T) {
 	}
 }
 
+func TestReservationBorrowsOnlyIfItAsksTo(t *testing.T) {
+	for _, policy := range []Policy{Peers, Local} {
+		for _, borrows := range []bool{false, true} {
+			f := newFixture(t)
+			l := f.limit("api", policy)
+			f.decide(l, request(l, op.Take, 10))
+			req := request(l, op.Reserve, 1)
+			req.Borrows = borrows
+			if res := f.decide(l, req); res.OK != borrows || (res.Delay > 0) != borrows {
+				t.Errorf("policy %d, Borrows %t: got %+v with a delay of %d", policy, borrows, res.Result, res.Delay)
+			}
+		}
+	}
+}
+
 // A loan counts in full, however deep the debt. Open lends nothing, so the debt that it leaves has a take's cap.
 func TestOpenCountsAReservationAsATake(t *testing.T) {
 	f := newFixture(t)
