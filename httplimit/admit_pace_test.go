@@ -29,6 +29,7 @@ func TestWhichRequestsCanBePaced(t *testing.T) {
 		"no leaky bucket":               {taker: node, rulings: []Ruling{quota}},
 		"leaky bucket is a dry run":     {taker: node, rulings: []Ruling{quota, dryRun(leaky)}},
 		"limit of an Ask":               {taker: node, rulings: []Ruling{unknown}, want: true},
+		"limits of a daemon":            {taker: withTakeAll, rulings: []Ruling{quota, quota}, want: true},
 		"hold":                          {taker: node, rulings: []Ruling{leaky, quota}, held: true},
 		"one limit without TakeAll":     {taker: withoutTakeAll, rulings: []Ruling{unknown}, want: true},
 		"and a dry run without TakeAll": {taker: withoutTakeAll, rulings: []Ruling{unknown, dryRun(unknown)}, want: true},
