@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"testing"
@@ -74,4 +75,39 @@ func TestPlainRequestsGetTheSameResponses(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestRuleThatWaitsOrHoldsIsNotPlain(t *testing.T) {
+	for l, want := range map[stint.Limit]bool{
+		stint.PerHour(5):    true,
+		stint.Concurrent(5): false,
+		stint.PerHour(5).WithAlgorithm(stint.LeakyBucket): false,
+	} {
+		withSite(t, func(s *site) {
+			if got := checkerWith(s, Options{Rules: []Rule{{Limit: l}}}).m.rules[0].plain; got != want {
+				s.Errorf("%v: plain is %v, want %v", l, got, want)
+			}
+		})
+	}
+}
+
+func TestUnlimitedRuleSendsNoHeaders(t *testing.T) {
+	h, _ := stand(t, alone(t), Options{Rules: []Rule{{Limit: stint.Unlimited()}}})
+	if got := get(h).Header; len(got) != 0 {
+		t.Errorf("got the headers %v, want none", got)
+	}
+}
+
+// The key's override has the rate that the rule was created with.
+func TestHeadersShowAnOverrideAfterSetLimit(t *testing.T) {
+	withSite(t, func(s *site) {
+		l := limit(t, "api", "3/h")
+		h, _ := stand(s.T, s.node, Options{Headers: Headers{Dialects: []Dialect{Draft06}}, Rules: []Rule{{Limit: l}}})
+		if err := errors.Join(s.node.SetOverride(s.Context(), "192.0.2.1", l, l, time.Time{}), s.node.SetLimit(limit(t, "api", "50/h"))); err != nil {
+			s.Fatal(err)
+		}
+		if got := get(h).Header.Get("RateLimit-Limit"); got != "3" {
+			s.Errorf("RateLimit-Limit is %q, want 3", got)
+		}
+	})
 }
