@@ -45,7 +45,8 @@ func (a *Admission) passID(r *Ruling) uint32 {
 		response uintptr
 		cost     int64
 	}{m: a.m, limiter: r.limiter, outcome: r.outcome, response: reflect.ValueOf(a.http.header).Pointer()}
-	if r.outcome == nil || r.outcome.counts != nil { // a reported cost must count once, whatever the estimates
+	costIsReported := r.outcome != nil && r.outcome.counts == nil
+	if !costIsReported { // a reported cost must count once, whatever the estimates
 		facts.cost = r.N
 	}
 	id := maphash.String(passSeed, r.Key) ^ maphash.Comparable(passSeed, facts)
@@ -62,7 +63,12 @@ func (a *Admission) passID(r *Ruling) uint32 {
 // from a framework's adapter. resumes reports that the middleware has left something in the request's context
 // before. The adapter must then get an admission, and store its context again, because Gin has cleared its keys.
 func (a *Admission) beginPass() (p *pass, resumes bool) {
-	if a.http.next != nil || a.inHandler || a.refused {
+	switch {
+	case a.http.next != nil: // the middleware for net/http is no adapter
+		return nil, false
+	case a.inHandler: // each call of Checker.Admit counts
+		return nil, false
+	case a.refused: // the denial needs the suspension's ruling, even if an earlier pass has allowed it
 		return nil, false
 	}
 	ctx, ok := a.scope.Context.(passContext)
@@ -77,10 +83,15 @@ func (a *Admission) beginPass() (p *pass, resumes bool) {
 	v := &a.verdict
 	for outer := ctx.earlierPass(); outer != nil; outer = outer.earlierPass() {
 		earlier := outer.currentPass()
-		if earlier.admission == nil || !earlier.admission.served { // a denied request must pass its limits again
+		if earlier.admission == nil { // wrapped middleware begins no pass
 			continue
 		}
-		resumes = resumes || earlier.admission.m == a.m
+		if !earlier.admission.served { // a denied request must pass its limits again
+			continue
+		}
+		if earlier.admission.m == a.m {
+			resumes = true
+		}
 		v.Rulings = slices.DeleteFunc(v.Rulings, func(r Ruling) bool { return earlier.covers(a.passID(&r)) })
 	}
 
@@ -94,8 +105,11 @@ func (a *Admission) beginPass() (p *pass, resumes bool) {
 // route a request again after p has released its slots.
 func (p *pass) covers(id uint32) bool {
 	i := slices.Index(p.ids[:], id)
-	if i < 0 || !p.admission.held {
-		return i >= 0
+	if i < 0 {
+		return false
+	}
+	if !p.admission.held { // it has only takes, and its rulings may have been recycled
+		return true
 	}
 	hold := p.admission.verdict.Rulings[i].hold
 	return hold == nil || !hold.settled.Load()
