@@ -179,3 +179,20 @@ func TestEarlyTakeCountsOnlyIfTheRequestIsServed(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedHandlerGetsNoAllowedRequest(t *testing.T) {
+	h, handler := stand(t, alone(t), Options{Verdicts: true, FailedHandler: http.NotFoundHandler(), Rules: []Rule{{Limit: stint.PerHour(5)}}})
+	if got := get(h).StatusCode; got != http.StatusOK || handler.n != 1 {
+		t.Errorf("got %d, and the handler ran %d times; want 200 and 1", got, handler.n)
+	}
+}
+
+func TestDenialByAPolicyIsAnOutageOnlyIfItFailsClosed(t *testing.T) {
+	taker := answeringTaker(stint.Decision{Source: stint.SourceFallback, RetryAfter: time.Second}, nil)
+	for text, want := range map[string]bool{"5/h mode=strict on_failure=closed": true, "5/h mode=strict": false} {
+		c := checkerOver(t, taker, Options{Rules: []Rule{{Limit: limit(t, "api", text)}}})
+		if got := beginOverHTTP(t.Context(), c).Verdict().Refused().outage; got != want {
+			t.Errorf("%s: outage is %v, want %v", text, got, want)
+		}
+	}
+}

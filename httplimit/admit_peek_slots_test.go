@@ -54,3 +54,16 @@ func TestDenialBlamesSlotsUnlessAWaitCouldHelp(t *testing.T) {
 		})
 	}
 }
+
+func TestSlotWaitExcusesNoRate(t *testing.T) {
+	withSite(t, func(s *site) {
+		h, _ := stand(s.T, s.node, Options{SlotWait: time.Second, Rules: []Rule{
+			{Limit: limit(t, "budget", "1/min"), Outcome: CountStatus(200)},
+			{Limit: limit(t, "rate", "1/h")},
+		}})
+		get(h)
+		if wait, _ := RetryAfter(get(h)); wait != time.Hour {
+			s.Errorf("Retry-After is %v, want 1h", wait)
+		}
+	})
+}

@@ -111,3 +111,11 @@ func TestHeadersShowAnOverrideAfterSetLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestObserveSeesAnAllowedRequest(t *testing.T) {
+	calls := 0
+	h, _ := stand(t, alone(t), Options{Observe: func(*http.Request, *Verdict) { calls++ }, Rules: []Rule{{Limit: stint.PerHour(5)}}})
+	if get(h); calls != 1 {
+		t.Errorf("Observe was called %d times, want 1", calls)
+	}
+}
