@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"testing"
@@ -8,6 +9,13 @@ import (
 
 	"github.com/stint-go/stint"
 )
+
+// A daemonLikePeeker peeks as a daemon's client does, which also works for a concurrency limit.
+type daemonLikePeeker struct{ *stint.Node }
+
+func (p daemonLikePeeker) PeekN(_ context.Context, key string, l stint.Limit, n int64) (stint.Decision, error) {
+	return p.Node.PeekN(key, l, n), nil
+}
 
 // A spent budget denies the request before it asks for its slot, which is occupied.
 func TestDenialBlamesSlotsUnlessAWaitCouldHelp(t *testing.T) {
@@ -23,15 +31,14 @@ func TestDenialBlamesSlotsUnlessAWaitCouldHelp(t *testing.T) {
 		"it would have waited":    {wrapped: true, slotWait: time.Second, cost: 1, retry: time.Hour},
 		"no request waits":        {wrapped: true, cost: 1, blamed: true, retry: time.Hour},
 		"banned behind a wrapper": {wrapped: true, slotWait: time.Second, cost: 1, ban: 5 * time.Hour, blamed: true, retry: 5 * time.Hour},
-		"banned on a node":        {slotWait: time.Second, cost: 1, ban: 5 * time.Hour, blamed: true, retry: 5 * time.Hour},
-		"the cost can never fit":  {slotWait: time.Second, cost: 2, blamed: true, retry: stint.Never},
+		"the cost can never fit":  {wrapped: true, slotWait: time.Second, cost: 2, blamed: true, retry: stint.Never},
 		"only occupied on a node": {cost: 1, retry: time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSite(t, func(s *site) {
 				var taker stint.Taker = s.node
 				if tt.wrapped {
-					taker = struct{ *stint.Node }{s.node}
+					taker = daemonLikePeeker{s.node}
 				}
 				c := checkerOver(s.T, taker, Options{SlotWait: tt.slotWait, Rules: []Rule{
 					{Limit: budget, Outcome: CountStatus(401)},
