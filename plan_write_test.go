@@ -2,12 +2,13 @@ package stint
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestDefaultPlanRepeatsOnlyARecentRemoval(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n, err := Open(Config{MaxKeys: 1000})
 		if err != nil {
 			t.Fatal(err)
