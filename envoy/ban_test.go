@@ -50,8 +50,9 @@ func TestBanInTwoSteps(t *testing.T) {
 		expectBan(true, checkAndConsume, peek)
 		c.expectIn(checkOnly, ok, 10, desc("a", "y"))
 
-		// A cost above the limit bans in one step too.
-		expectBan(true, checkAndConsume, costing(desc("a", "one step"), 11))
+		// A cost above the limit bans in one step too. No wait would make that cost fit, so the next call shows the ban.
+		c.expectIn(checkAndConsume, over, 0, costing(desc("a", "one step"), 11))
+		expectBan(true, checkAndConsume, costing(desc("a", "one step"), 0))
 		c.expectIn(checkOnly, over, 0, costing(desc("a", "two steps"), 11))
 
 		c.expectIn(consumeOnly, ok, 0, desc("shadow", "x"))
