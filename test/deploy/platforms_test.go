@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stint-go/stint/internal/config/keyfile"
 	"github.com/stint-go/stint/internal/testkit"
 )
 
@@ -153,11 +154,12 @@ func (s *sandbox) publish(t *testing.T, name, text string) string {
 // machine's private IPv6 address.
 func (s *sandbox) testAdvertisedName(t *testing.T) {
 	t.Parallel()
+	keys := "STINT_KEY_FILE=" + s.publish(t, "fly.keys", keyfile.Generate())
 	var replicas []string
 	for _, port := range []string{"7946", "7947"} {
 		addr := testkit.FreeAddr(t)
 		cmd := s.command(t, s.service, "-http", addr)
-		cmd.Env = append(cmd.Env, "STINT_GOSSIP=:"+port, "STINT_ADVERTISE=fly-local-6pn", "STINT_JOIN=dns+api.internal:7946", "TRUSTED_PROXIES=none")
+		cmd.Env = append(cmd.Env, "STINT_GOSSIP=:"+port, "STINT_ADVERTISE=fly-local-6pn", "STINT_JOIN=dns+api.internal:7946", "TRUSTED_PROXIES=none", keys)
 		log, want := start(t, cmd), fmt.Sprintf("gossip=[%s]:%s", hostIPv6, port)
 		new(caller).await(t, "http://"+addr+"/readyz", "", 200, "")
 		if !strings.Contains(read(t, log), want) {
