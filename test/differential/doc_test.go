@@ -27,7 +27,7 @@
 //
 // A seed fixes the script, the incarnations and the network. It does not fix the order of
 // goroutines or membership's timers, so some failures need -count to recur. A failing seed is shrunk
-// and printed in the format of the scripts in testdata, which testdata/README.md describes.
+// and printed in the format of the scripts in testdata, which format_test.go describes.
 //
 // -first and -seeds also work for TestSimultaneous. The flags -keys and -dense change the mix of operations.
 package differential_test

@@ -12,7 +12,67 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// A scriptFile is a script with what TestScripts expects of it. testdata/README.md has the format.
+// TestScripts runs each .txt file in testdata against a cluster and the reference. A file covers one behavior and is named
+// after it. TestSeeds prints a shrunk failure in this format: paste it into a file and add a comment.
+//
+//	# A take that has not seen a reset does not bring the old usage back.
+//	modes shared owner
+//	options both-sides
+//	limit api 1000/day
+//	bound api/alice +0 -1
+//
+//	A: take api/alice 900
+//	partition A
+//	A: reset api/alice
+//	B: take api/alice 1
+//	heal
+//
+// Nodes A, B and C are running at the start, and D is a spare host. At the end the run heals the network, resumes paused limits
+// and keys, and compares every node with the reference. A step that does not apply, such as a take on a stopped node, fails the test.
+//
+// A file begins with its settings:
+//
+//	modes MODE...           auto, shared, owner or strict. Required.
+//	limit NAME RATE         Defines a limit, in the usual syntax. A key is written NAME/KEY.
+//	bound KEY +OVER -UNDER  The largest error that the oracle may allow the key at the end. The default is zero, so a
+//	                        script cannot lose its force unnoticed.
+//	start TIME              In RFC 3339. The default is 2000-02-09T11:59:10Z.
+//	seed N                  Fixes the incarnations and the network. The default is 1.
+//	options OPTION...       Some of these:
+//
+//	both-sides         Nodes act even if they lack earlier updates.
+//	simultaneous       Operations do not keep away from window boundaries, expiries and changes of a limit.
+//	slow-link          The link between A and C has a delay of 20 ms.
+//	default-intervals  Nodes use the default probe interval and join timeout.
+//	linger             The run waits for routine repair before it ends.
+//	needs-repair       In its first mode, the script must also fail with repair off.
+//
+// Its steps follow:
+//
+//	A: take KEY N                     Likewise peek, reserve, wait, charge and return.
+//	A: take-all KEY KEY N             Takes N from both keys.
+//	A: reset KEY                      Likewise unban and remove-override.
+//	A: hold KEY N for 1h
+//	A: ban KEY for 1h
+//	A: settle KEY #0 N                #0 is the key's first allowed hold.
+//	A: release KEY #0
+//	A: renew KEY #0 for 1h
+//	A: cancel KEY #0                  #0 is the key's first allowed reservation.
+//	A: override KEY to RATE [for 1h]  With "(temporary)" at the end, this and remove-override act on the temporary override.
+//	set-limit NAME to RATE            On all running nodes.
+//	sleep for 6s
+//	leave A, crash A                  Stops a node, gracefully or not.
+//	join A, restore A                 Starts a node, without or with its state file.
+//	shutdown A for 5h                 Stops all nodes, starting with A, and waits.
+//	partition A [B]                   Separates one or two hosts from the rest.
+//	break-link A B
+//	heal
+//	corrupt KEY N                     Adds N to a bucket on all nodes but not the reference, to test the oracle.
+//
+// An operation first waits for the key's updates that are on their way to its node, and a fault waits until peers have detected
+// it. "(hurried)" at the end of the line skips that wait. With both-sides, a hurried fault also interrupts updates in flight.
+
+// A scriptFile is a script with what TestScripts expects of it.
 type scriptFile struct {
 	script
 	modes       []stint.Mode
