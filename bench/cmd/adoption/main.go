@@ -11,7 +11,7 @@
 //     excludes Stint's own module. go mod tidy fetches more, because it includes the dependencies' tests.
 //   - The metric "stripped" is the size of the binary with -ldflags='-s -w'.
 //   - Memory is the mean resident size of three replicas, after 15 s without requests. It includes the
-//     binary's loaded pages. The command ordinary measures the CPU time of an idle replica.
+//     binary's loaded pages. The command socket measures the CPU time of an idle replica.
 //   - Minimum versions are those that go list -m selects for the README's program, which requires only Stint.
 package main
 

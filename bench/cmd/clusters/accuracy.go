@@ -67,9 +67,6 @@ func (s *scenario) key(i int) int { return i / s.nodes % max(s.keys, 1) }
 
 // run plays the scenario and notes what it amounts to.
 func (s *scenario) run(ctx context.Context, log *result.Log, r runner, key string) {
-	if !s.includes(r.name) {
-		return
-	}
 	takes, failed, err := s.play(ctx, r.cluster, key)
 	if ctx.Err() != nil {
 		return // what it was to ask is not all asked

@@ -19,7 +19,6 @@ type scenario struct {
 	warmUp   time.Duration // earlier requests count as neither allowed nor denied
 	even     bool          // all nodes get the same load, so their shares are compared
 
-	only string // the only contestant to run; "": all
 	// change, if not nil, alters the cluster during the run. The requests must match the change.
 	change func(ctx context.Context, c cluster) error
 }
@@ -28,9 +27,6 @@ type request struct {
 	at   time.Duration
 	node int
 }
-
-// includes reports whether a contestant runs the scenario.
-func (s *scenario) includes(name string) bool { return s.only == "" || s.only == name }
 
 // evenly returns rate requests per second. node returns the node for request i, or a negative number
 // to omit it.
@@ -52,46 +48,43 @@ const (
 	hotPeriod = 400 * time.Millisecond // how long each node is the hot one
 )
 
-// scenarios returns the scenarios for a cluster size. Run them in order, because the last may change
-// the cluster.
+// The sizes of clusters. The smaller one also has the measurements of cost.
+const fewNodes, manyNodes = 3, 5
+
+// scenarios returns the scenarios for one of those sizes. Run them in order, because the last changes the cluster.
 func scenarios(nodes int, duration time.Duration) []scenario {
-	roundRobin := func(i int, _ time.Duration) int { return i % nodes }
-	skewed := arrivals.Plan{Servers: nodes, Pattern: arrivals.Pattern{Skew: 0.9}}
-	mostlyFirst := func(i int, _ time.Duration) int { return skewed.Server(i) }
-	all := []scenario{
-		{name: "steady-even", even: true, limit: &steady, requests: evenly(overload, warmUp+duration, roundRobin), warmUp: warmUp},
-		{name: "steady-skew", limit: &steady, requests: evenly(overload, warmUp+duration, mostlyFirst), warmUp: warmUp},
-		{name: "burst", limit: &burstLimit, requests: simultaneous(nodes, int(burstLimit.Events))},
-	}
-	for _, l := range []*stint.Limit{&fixed, &sliding} {
-		all = append(all,
-			scenario{name: "steady-even-" + l.Name, even: true, limit: l, requests: evenly(overload, warmUp+duration, roundRobin), warmUp: warmUp, only: "stint"},
-			scenario{name: "steady-skew-" + l.Name, limit: l, requests: evenly(overload, warmUp+duration, mostlyFirst), warmUp: warmUp, only: "stint"},
-		)
-	}
-	switch nodes {
-	case 3:
-		all = append(all, scaleOut(nodes, 5, 2*duration))
-	case 5:
-		all = append(all,
-			scenario{name: "on-off", limit: &steady, requests: evenly(2*overload, warmUp+duration, func(i int, at time.Duration) int {
-				if at%period >= period/3 {
-					return -1
-				}
-				return i % nodes
-			})},
-			scenario{name: "hot-node-moves", limit: &steady, requests: evenly(overload, warmUp+duration, func(i int, at time.Duration) int {
-				return (skewed.Server(i) + int(at/hotPeriod)) % nodes
-			})},
-			scenario{name: "small-limit", limit: &small, keys: 50, requests: evenly(500, 2*duration, roundRobin)},
-			nodeKilled(nodes, 2*duration),
-		)
+	all := []scenario{scaleOut(fewNodes, manyNodes, 2*duration)}
+	if nodes == manyNodes {
+		all = loads(nodes, duration)
 	}
 	for i := range all {
 		all[i].nodes = nodes
 		all[i].name += fmt.Sprint("/n=", nodes)
 	}
 	return all
+}
+
+// loads returns the scenarios in which no node joins.
+func loads(nodes int, duration time.Duration) []scenario {
+	roundRobin := func(i int, _ time.Duration) int { return i % nodes }
+	skewed := arrivals.Plan{Servers: nodes, Pattern: arrivals.Pattern{Skew: 0.9}}
+	mostlyFirst := func(i int, _ time.Duration) int { return skewed.Server(i) }
+	return []scenario{
+		{name: "steady-even", even: true, limit: &steady, requests: evenly(overload, warmUp+duration, roundRobin), warmUp: warmUp},
+		{name: "steady-skew", limit: &steady, requests: evenly(overload, warmUp+duration, mostlyFirst), warmUp: warmUp},
+		{name: "burst", limit: &burstLimit, requests: simultaneous(nodes, int(burstLimit.Events))},
+		{name: "on-off", limit: &steady, requests: evenly(2*overload, warmUp+duration, func(i int, at time.Duration) int {
+			if at%period >= period/3 {
+				return -1
+			}
+			return i % nodes
+		})},
+		{name: "hot-node-moves", limit: &steady, requests: evenly(overload, warmUp+duration, func(i int, at time.Duration) int {
+			return (skewed.Server(i) + int(at/hotPeriod)) % nodes
+		})},
+		{name: "small-limit", limit: &small, keys: 50, requests: evenly(500, 2*duration, roundRobin)},
+		nodeKilled(nodes, 2*duration),
+	}
 }
 
 // simultaneous returns perNode requests for each node, all at time zero.

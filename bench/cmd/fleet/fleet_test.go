@@ -3,6 +3,7 @@ package main
 import (
 	"testing"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/bench/internal/result"
 	"github.com/stint-go/stint/internal/testkit"
 )
@@ -15,8 +16,22 @@ func TestSmoke(t *testing.T) {
 			t.Errorf("got %+v", row)
 		}
 	}
-	// Plain strict makes one call per take, so fewer would mean that some are not counted.
-	if calls := results.Values("zipf", "strict", "calls", "%"); len(calls) != 1 || calls[0] < 100 {
-		t.Errorf("got %v calls per 100 strict takes, want at least 100", calls)
+}
+
+// Without near, each take is one call, so fewer would mean that some are not counted.
+func TestEveryCallIsCounted(t *testing.T) {
+	testkit.RequireProgram(t, "redis-server")
+	f, err := startFleet(quick.instances)
+	defer f.close()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var takes int64
+	calls, err := f.withNodes(wide+" mode=strict", func(limiters []*stint.Limiter) (err error) {
+		takes, _, err = quick.saturate(zipfKeys(), limiters)
+		return err
+	})
+	if err != nil || takes == 0 || calls < takes {
+		t.Errorf("got %d calls for %d takes, and error %v", calls, takes, err)
 	}
 }

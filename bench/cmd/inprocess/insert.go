@@ -3,9 +3,6 @@ package main
 import (
 	"os"
 	"runtime"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stint-go/stint/bench/internal/process"
@@ -15,39 +12,30 @@ import (
 // insertOne is the scenario with one inserting goroutine. The heap results are stored under it too.
 const insertOne = "insert/one"
 
-// An insertion is a scenario that fills an empty limiter, with garbage collection on.
-type insertion struct {
-	scenario string
-	// run takes once from each of a number of new keys. It returns the elapsed time of the takes,
-	// and the CPU time of the whole process, including replication that finishes after them.
-	run func(l Limiter, keys int) (took, cpu time.Duration, allowed int)
-}
-
-var insertions = []insertion{{insertOne, insertSerial}, {"insert/all", insertParallel}}
-
-// compare measures every keyed limiter in each round, starting with a different one each time.
-func (s insertion) compare(log *result.Log, rounds, keys int) {
+// compareInserts measures every keyed limiter in each round, starting with a different one each time.
+func compareInserts(log *result.Log, rounds, keys int) {
 	peers := keyedPeers()
 	for round := range rounds {
 		times, cpus := map[string]float64{}, map[string]float64{}
 		for i := range peers {
 			p := peers[(i+round)%len(peers)]
-			ns, used, err := s.measure(p, keys)
+			ns, used, err := measureInserts(p, keys)
 			if err != nil {
-				log.Fail(s.scenario, p.Name, err)
+				log.Fail(insertOne, p.Name, err)
 				continue
 			}
 			times[p.Name], cpus[p.Name] = ns, used.cpu
-			log.Note(s.scenario, p.Name, "time", "ns/op", ns)
-			log.Note(s.scenario, p.Name, "cpu", "ns", used.cpu)
+			log.Note(insertOne, p.Name, "time", "ns/op", ns)
+			log.Note(insertOne, p.Name, "cpu", "ns", used.cpu)
 		}
-		gossipRatios(log, s.scenario, "gossip-ratio", times)
-		gossipRatios(log, s.scenario, "gossip-cpu-ratio", cpus)
+		gossipRatios(log, insertOne, "gossip-ratio", times)
+		gossipRatios(log, insertOne, "gossip-cpu-ratio", cpus)
 	}
 }
 
-// measure returns the elapsed time and the usage per key. The allocations include the keys.
-func (s insertion) measure(p Peer, keys int) (ns float64, used usage, err error) {
+// measureInserts fills an empty limiter, with garbage collection on. It returns the elapsed time and the usage per key.
+// The allocations include the keys.
+func measureInserts(p Peer, keys int) (ns float64, used usage, err error) {
 	keys = p.part(keys)
 	runtime.GC()                       // collect the previous limiter before timing this one
 	l, err := p.Open(Limit{few, keys}) // a low limit, so that no key becomes idle
@@ -56,14 +44,15 @@ func (s insertion) measure(p Peer, keys int) (ns float64, used usage, err error)
 	}
 	defer closeLimiter(l)
 	before := readUsage()
-	took, cpu, allowed := s.run(l, keys)
+	took, cpu, allowed := insertSerial(l, keys)
 	used = usageSince(before, keys)
 	used.cpu = float64(cpu) / float64(keys)
 	return float64(took) / float64(keys), used, turn{takes: keys, allowed: allowed}.check(false)
 }
 
-// insertSerial uses one goroutine. It creates each key shortly before its take, as a request would,
-// and stops both clocks meanwhile.
+// insertSerial takes once from each of a number of new keys. It returns the elapsed time of the takes, and the CPU time
+// of the whole process, including replication that finishes after them. It creates each key shortly before its take,
+// as a request would, and stops both clocks meanwhile.
 func insertSerial(l Limiter, keys int) (took, cpu time.Duration, allowed int) {
 	const block = 4000
 	self := os.Getpid()
@@ -78,25 +67,6 @@ func insertSerial(l Limiter, keys int) (took, cpu time.Duration, allowed int) {
 	used := process.CPUTime(self)
 	settle(l)
 	return took, cpu + process.CPUTime(self) - used, allowed
-}
-
-// insertParallel uses one goroutine per core. It creates the keys in advance, so that the clock
-// never stops while replication runs.
-func insertParallel(l Limiter, keys int) (took, cpu time.Duration, allowed int) {
-	fresh, self := keysOf(0, keys), os.Getpid()
-	var total atomic.Int64
-	var all sync.WaitGroup
-	used, start := process.CPUTime(self), time.Now()
-	for share := range slices.Chunk(fresh, (keys+cores()-1)/cores()) {
-		all.Go(func() {
-			_, n := plain(l, share)
-			total.Add(int64(n))
-		})
-	}
-	all.Wait()
-	took = time.Since(start)
-	settle(l)
-	return took, process.CPUTime(self) - used, int(total.Load())
 }
 
 // compareHeap records the memory cost of every keyed limiter.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -11,7 +10,7 @@ import (
 
 // Of 150 events of a key a hundred are admitted, and another key has a hundred of its own.
 func TestEveryPeerLimits(t *testing.T) {
-	for _, p := range slices.Concat(Peers, Algorithms) {
+	for _, p := range Peers {
 		if p.Waits {
 			continue
 		}
@@ -69,7 +68,7 @@ func TestWaitingPeersWait(t *testing.T) {
 
 // Takes of several keys in one call are admitted while each key has something left.
 func TestTogether(t *testing.T) {
-	for _, p := range slices.Concat(Peers, Algorithms) {
+	for _, p := range Peers {
 		l, ok := open(t, p, Limit{Events: 100, Keys: 200}).(Together)
 		if !ok {
 			continue

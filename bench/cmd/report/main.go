@@ -36,7 +36,7 @@ func main() {
 
 // report draws every chart into a folder of results, and fills the sections of files.
 func report(results string, files []string, progress io.Writer) error {
-	rows, err := load(results)
+	rows, err := result.Load(results)
 	if err != nil {
 		return err
 	}
@@ -64,19 +64,6 @@ func report(results string, files []string, progress io.Writer) error {
 		}
 	}
 	return nil
-}
-
-// load returns the rows of a folder of results, and those that describe its stalled series.
-func load(results string) (result.Rows, error) {
-	rows, err := result.Load(results)
-	if err != nil {
-		return nil, err
-	}
-	series, err := readSeries(filepath.Join(results, "socket.txt"))
-	if err != nil {
-		return nil, err
-	}
-	return append(rows, stalls(series)...), nil
 }
 
 // section is the text of one, "" if nothing was measured for it.

@@ -64,9 +64,6 @@ func (t *table) measured(rows result.Rows) (down, across []pick) {
 
 // cell is the figure, or that there should have been one.
 func cell(rows result.Rows, suite string, at pick) string {
-	if text := stalledCell(rows, suite, at); text != "" {
-		return text
-	}
 	if r, ok := rows.Find(suite, at.scenario, at.peer, at.metric); ok {
 		if margin, _ := rows.Find(suite, at.scenario, at.peer, at.metric+result.Margin); margin.Value > 0 {
 			return withMargin(r, margin.Value)
@@ -115,7 +112,7 @@ func comparedClosely(r result.Row) bool {
 	case "service":
 		return r.Scenario != "modes" // its table has the highest round instead
 	}
-	return r.Suite == "ordinary"
+	return r.Suite == "ordinary" || r.Suite == "callers"
 }
 
 // roundedTo formats x ± noise, both rounded at the first significant digit of the noise.

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/go-redis/redis_rate/v10"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/bench/internal/cluster"
 	"github.com/stint-go/stint/bench/internal/process"
 )
 
@@ -24,27 +24,19 @@ const (
 // A deployment is the replicas of one service, in this process.
 type deployment struct {
 	handlers []http.Handler
-	nodes    []*stint.Node
+	nodes    cluster.Nodes
 	redis    *process.Server
 	clients  []*redis.Client
 	sent     int // requests so far
 }
 
-func (d *deployment) startStint(size int, service func(*stint.Node) (http.Handler, error)) error {
-	for i := range size {
-		var cfg stint.Config
-		if size > 1 {
-			cfg = stint.Config{Bind: "127.0.0.1:0", ClusterKeys: clusterKeys, StrictTimeout: ownerTimeout}
-		}
-		if i > 0 {
-			cfg.Join = []string{d.nodes[0].Addr()}
-		}
-		node, err := stint.Open(cfg)
+func (d *deployment) startStint() error {
+	for range clusterSize {
+		node, err := d.nodes.Add(stint.Config{Bind: "127.0.0.1:0", ClusterKeys: clusterKeys, StrictTimeout: ownerTimeout})
 		if err != nil {
 			return err
 		}
-		d.nodes = append(d.nodes, node)
-		h, err := service(node)
+		h, err := guideService(node)
 		if err != nil {
 			return err
 		}
@@ -75,11 +67,7 @@ func (d *deployment) startRedisRate() error {
 }
 
 func (d *deployment) close() {
-	canceled, cancel := context.WithCancel(context.Background())
-	cancel() // skips the graceful leave
-	for _, node := range d.nodes {
-		node.Close(canceled)
-	}
+	d.nodes.Kill()
 	for _, client := range d.clients {
 		client.Close()
 	}
@@ -102,8 +90,7 @@ func (d *deployment) awaitReplication() error {
 		return nil
 	}
 	time.Sleep(flushTime)
-	behind := func(n *stint.Node) bool { return statusOf(n).CurrentPeers < len(d.nodes)-1 }
-	if err := process.Await(context.Background(), func() bool { return !slices.ContainsFunc(d.nodes, behind) }); err != nil {
+	if err := d.nodes.Await(context.Background()); err != nil {
 		return fmt.Errorf("waiting for replication: %w", err)
 	}
 	return nil
@@ -112,32 +99,9 @@ func (d *deployment) awaitReplication() error {
 // checkOwners returns an error if a failure policy decided a request, which saves its round trip.
 func (d *deployment) checkOwners() error {
 	for _, node := range d.nodes {
-		owner := node.Stats().Owner
-		if owner == nil {
-			continue
-		}
-		for _, events := range owner.Fallbacks {
-			if events > 0 {
-				return fmt.Errorf("invalid measurement: %d decisions did not come from the owner", events)
-			}
+		if n := cluster.StatusOf(node).Fallbacks; n > 0 {
+			return fmt.Errorf("invalid measurement: %d decisions did not come from the owner", n)
 		}
 	}
 	return nil
-}
-
-// A status has the statistics of a node by which a measurement is checked.
-type status struct {
-	Keys, Overrides int
-	CurrentPeers    int // that have acknowledged every update
-}
-
-func statusOf(node *stint.Node) status {
-	stats := node.Stats()
-	s := status{Keys: stats.Keys, Overrides: stats.Overrides}
-	for _, m := range stats.Peers {
-		if m.InSession && !m.Joining && m.Backlog == 0 {
-			s.CurrentPeers++
-		}
-	}
-	return s
 }

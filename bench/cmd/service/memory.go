@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"time"
+
+	"github.com/stint-go/stint/bench/internal/cluster"
 )
 
 // arrivalInterval is the time between new callers in the cluster.
@@ -39,11 +41,11 @@ func (a arrivals) send(service http.Handler) error {
 func (rules ruleSet) measureMemory(p plan, record recorder) error {
 	planNames := [2]string{"free", "pro"}
 	// A process has only one peak, so each turn needs a new cluster. They all age together.
-	rounds := make([][2]cluster, p.longRounds)
+	rounds := make([][2]cluster.Replicas, p.longRounds)
 	for round := range rounds {
 		for i := range planNames {
 			c, err := startCluster()
-			defer c.kill()
+			defer c.Kill()
 			if err != nil {
 				return err
 			}
@@ -51,36 +53,36 @@ func (rules ruleSet) measureMemory(p plan, record recorder) error {
 		}
 	}
 	for _, clusters := range rounds {
-		var peaks [2]float64
 		for _, i := range rand.Perm(len(clusters)) {
-			var err error
-			if peaks[i], err = rules.peakPerCaller(p, clusters[i], planNames[i]); err != nil {
+			peak, err := rules.peakPerCaller(p, clusters[i], planNames[i])
+			if err != nil {
 				return err
 			}
-			clusters[i].kill()
-			record(planNames[i], "peak", "B/caller", peaks[i])
+			clusters[i].Kill()
+			record(planNames[i], "peak", "B/caller", peak)
 		}
-		record("free", "peak-ratio", "x", peaks[1]/peaks[0])
 	}
 	return nil
 }
 
 // peakPerCaller returns by how many bytes a caller raises a replica's peak resident memory.
-func (rules ruleSet) peakPerCaller(p plan, c cluster, planName string) (float64, error) {
+func (rules ruleSet) peakPerCaller(p plan, c cluster.Replicas, planName string) (float64, error) {
 	var growth int64
 	for _, r := range c {
-		r.awaitAge(p.minAge)
+		awaitAge(r, p.minAge)
 		growth -= r.PeakResident()
 	}
 	err := parallel(len(c), func(i int) error {
-		_, err := c[i].call(string(rules), arrivals{Replica: i, Callers: p.callers, Plan: planName})
+		_, err := call(c[i], string(rules), arrivals{Replica: i, Callers: p.callers, Plan: planName})
 		return err
 	})
 	if err != nil {
 		return 0, err
 	}
 	time.Sleep(flushTime)
-	err = c.await(func(s status) bool { return s.Keys >= p.callers && (planName == "free" || s.Overrides == p.callers) })
+	err = await(c, func(s cluster.Status) bool {
+		return s.Keys >= p.callers && (planName == "free" || s.Overrides == p.callers)
+	})
 	for _, r := range c {
 		growth += r.PeakResident()
 	}

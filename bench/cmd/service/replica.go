@@ -14,17 +14,18 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/bench/internal/cluster"
 	"github.com/stint-go/stint/bench/internal/process"
 	"github.com/stint-go/stint/httplimit"
 )
 
-// replicaVariable makes this program a replica. It holds the address of its HTTP server.
+// replicaVariable makes this program a replica.
 const replicaVariable = "BENCH_REPLICA"
 
-// serveReplicaIfChild does not return in a process started by startReplica.
+// serveReplicaIfChild does not return in a process of a [replicaService].
 func serveReplicaIfChild() {
-	if addr := os.Getenv(replicaVariable); addr != "" {
-		log.Fatal(serveReplica(addr))
+	if os.Getenv(replicaVariable) != "" {
+		log.Fatal(serveReplica(os.Getenv("ADDR")))
 	}
 }
 
@@ -74,50 +75,24 @@ func command[T any](node *stint.Node, run func(T) error) http.HandlerFunc {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
-		json.NewEncoder(w).Encode(statusOf(node))
+		json.NewEncoder(w).Encode(cluster.StatusOf(node))
 	}
 }
 
-// A replica is the guide's service in a process of its own.
-type replica struct {
-	*process.Server
-	url, gossip string
-	readyAt     time.Time
-}
-
-// startReplica returns a ready replica, which the caller must kill. The first one's seed is empty.
-func startReplica(seed string, env ...string) (*replica, error) {
-	program, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	addrs, err := process.FreeAddrs("127.0.0.1", 2)
-	if err != nil {
-		return nil, err
-	}
-	env = append(env, replicaVariable+"="+addrs[0], "STINT_GOSSIP="+addrs[1], "STINT_JOIN="+seed, "GOGC=100", "GOMEMLIMIT=off")
-	server, err := process.Start(env, program)
-	if err != nil {
-		return nil, err
-	}
-	r := &replica{Server: server, url: "http://" + addrs[0], gossip: addrs[1]}
-	if err := r.await(func(status) bool { return true }); err != nil {
-		r.Kill()
-		return nil, err
-	}
-	r.readyAt = time.Now()
-	return r, nil
+// replicaService returns the guide's service, whose replicas are processes of this program.
+func replicaService(env ...string) cluster.Service {
+	return cluster.Service{Program: process.Self(), Env: append(env, replicaVariable+"=1"), Gossips: true}
 }
 
 var control = http.Client{Timeout: process.Patience}
 
-// call runs a command on the replica.
-func (r *replica) call(path string, argument any) (s status, err error) {
+// call runs a command on a replica.
+func call(r *cluster.Replica, path string, argument any) (s cluster.Status, err error) {
 	body, err := json.Marshal(argument)
 	if err != nil {
 		return s, err
 	}
-	resp, err := control.Post(r.url+path, "application/json", bytes.NewReader(body))
+	resp, err := control.Post("http://"+r.Addr+path, "application/json", bytes.NewReader(body))
 	if err != nil {
 		return s, err
 	}
@@ -130,49 +105,30 @@ func (r *replica) call(path string, argument any) (s status, err error) {
 	return s, err
 }
 
-func (r *replica) await(done func(status) bool) error {
-	var last status
-	err := process.Await(context.Background(), func() bool {
-		var err error
-		last, err = r.call("/status", nil)
-		return err == nil && done(last)
-	})
+func awaitAge(r *cluster.Replica, age time.Duration) { time.Sleep(age - time.Since(r.ReadyAt)) }
+
+// startCluster returns replicas that the caller must kill, even after an error.
+func startCluster() (cluster.Replicas, error) {
+	c, err := replicaService().StartAll(clusterSize)
 	if err != nil {
-		return fmt.Errorf("waiting for a replica: %w; status: %+v; output: %s", err, last, &r.Said)
+		return c, err
 	}
-	return nil
-}
-
-func (r *replica) awaitAge(age time.Duration) { time.Sleep(age - time.Since(r.readyAt)) }
-
-// A cluster is replicas that gossip.
-type cluster []*replica
-
-// startCluster returns a cluster that the caller must kill, even after an error.
-func startCluster() (cluster, error) {
-	var c cluster
-	seed := ""
-	for range clusterSize {
-		r, err := startReplica(seed)
-		if err != nil {
-			return c, err
-		}
-		c, seed = append(c, r), r.gossip
-	}
-	return c, c.await(func(status) bool { return true })
+	return c, await(c, func(cluster.Status) bool { return true })
 }
 
 // await returns once every replica's updates are acknowledged and its status satisfies done.
-func (c cluster) await(done func(status) bool) error {
+func await(c cluster.Replicas, done func(cluster.Status) bool) error {
 	return parallel(len(c), func(i int) error {
-		return c[i].await(func(s status) bool { return s.CurrentPeers == len(c)-1 && done(s) })
+		var last cluster.Status
+		err := process.Await(context.Background(), func() bool {
+			last, _ = call(c[i], "/status", nil) // zero after an error
+			return last.CurrentPeers == len(c)-1 && done(last)
+		})
+		if err != nil {
+			return fmt.Errorf("waiting for a replica: %w; status: %+v; output: %s", err, last, &c[i].Said)
+		}
+		return nil
 	})
-}
-
-func (c cluster) kill() {
-	for _, r := range c {
-		r.Kill()
-	}
 }
 
 // parallel calls f with each number below n at once.

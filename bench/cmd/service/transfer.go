@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/bench/internal/cluster"
 	"github.com/stint-go/stint/bench/internal/process"
 )
 
@@ -23,15 +24,15 @@ func addKeys(node *stint.Node, keys int) error {
 
 // measureTransfer has new replicas copy daily quotas from an idle donor, one after another.
 func measureTransfer(p plan, record recorder) error {
-	donor, err := startReplica("", spareCapacity)
+	donor, err := replicaService(spareCapacity).Start("")
 	if err != nil {
 		return err
 	}
 	defer donor.Kill()
-	if _, err := donor.call("/keys", p.keys); err != nil {
+	if _, err := call(donor, "/keys", p.keys); err != nil {
 		return err
 	}
-	donor.awaitAge(p.minAge)
+	awaitAge(donor, p.minAge)
 	for range p.longRounds {
 		if err := join(donor, p.keys, record); err != nil {
 			return err
@@ -40,15 +41,15 @@ func measureTransfer(p plan, record recorder) error {
 	return nil
 }
 
-func join(donor *replica, keys int, record recorder) error {
+func join(donor *cluster.Replica, keys int, record recorder) error {
 	before, start := process.CPUTime(donor.PID()), time.Now()
-	joiner, err := startReplica(donor.gossip, spareCapacity)
+	joiner, err := replicaService(spareCapacity).Start(donor.Gossip)
 	if err != nil {
 		return err
 	}
 	defer joiner.Kill()
 	donorCPU, joinerCPU := process.CPUTime(donor.PID())-before, process.CPUTime(joiner.PID())
-	s, err := joiner.call("/status", nil)
+	s, err := call(joiner, "/status", nil)
 	if err != nil {
 		return err
 	}
@@ -57,8 +58,7 @@ func join(donor *replica, keys int, record recorder) error {
 	}
 	record("stint", "donor-cpu", "s", donorCPU.Seconds())
 	record("stint", "joiner-cpu", "s", joinerCPU.Seconds())
-	record("stint", "cpu", "s", (donorCPU + joinerCPU).Seconds())
-	record("stint", "time", "s", joiner.readyAt.Sub(start).Seconds())
-	_, err = joiner.call("/close", nil) // or the next replica would wait for this one
+	record("stint", "time", "s", joiner.ReadyAt.Sub(start).Seconds())
+	_, err = call(joiner, "/close", nil) // or the next replica would wait for this one
 	return err
 }

@@ -20,7 +20,7 @@ const (
 	clientCount  = 10_000
 	zipfS, zipfV = 1.1, 20
 
-	leadIn = 120 * time.Millisecond // outlasts the default sync interval
+	leadIn = 110 * time.Millisecond // outlasts the default sync interval
 )
 
 // An arrival is one request of a schedule.

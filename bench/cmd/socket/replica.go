@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/go-chi/httprate"
@@ -17,12 +16,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/bench/internal/cluster"
 	"github.com/stint-go/stint/httplimit"
 	"github.com/stint-go/stint/strict"
 )
 
 const (
-	// replicaVariable makes this program a replica. It holds a service's name, a space and an address.
+	// replicaVariable makes this program a replica. It holds a service's name.
 	replicaVariable = "BENCH_REPLICA"
 	redisVariable   = "BENCH_REDIS" // the address of its Redis
 
@@ -40,24 +40,24 @@ func limitOf(service string) int64 {
 func gossips(service string) bool   { return service == "shared" || service == "owner" }
 func usesRedis(service string) bool { return service == rival || service == "strict" }
 
-// serveReplicaIfChild does not return in a process started by [deployment.startReplica].
+// serveReplicaIfChild does not return in a process started by [deployment.start].
 func serveReplicaIfChild() {
-	name, addr, ok := strings.Cut(os.Getenv(replicaVariable), " ")
-	if !ok {
+	name := os.Getenv(replicaVariable)
+	if name == "" {
 		return
 	}
 	service, err := newService(name, os.Getenv(redisVariable))
 	if err != nil {
 		log.Fatal(err)
 	}
-	log.Fatal(http.ListenAndServe(addr, service))
+	log.Fatal(http.ListenAndServe(os.Getenv("ADDR"), service))
 }
 
 var hello = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "hello\n") })
 
 // newService returns the handler of one replica.
 func newService(name, redisAddr string) (http.Handler, error) {
-	mux, currentStatus := http.NewServeMux(), func() status { return status{} }
+	mux, currentStatus := http.NewServeMux(), func() cluster.Status { return cluster.Status{} }
 	switch name {
 	case baseline:
 		mux.Handle("/", hello)
@@ -75,7 +75,7 @@ func newService(name, redisAddr string) (http.Handler, error) {
 			limit = limit.WithMode(stint.Strict)
 		}
 		mux.Handle("/", httplimit.Must(node, httplimit.PerClient(limit, "127.0.0.1"))(hello))
-		currentStatus = func() status { return statusOf(node) }
+		currentStatus = func() cluster.Status { return cluster.StatusOf(node) }
 	default:
 		return nil, fmt.Errorf("unknown service %q", name)
 	}
@@ -125,32 +125,4 @@ func openNode(redisAddr string) (*stint.Node, error) {
 		return nil, err
 	}
 	return node, node.Ready(context.Background())
-}
-
-// A status is what a node knows, by which a measurement is checked.
-type status struct {
-	Peers     int   // with a session established
-	Forwarded int64 // requests to the owners of keys
-	Fallbacks int64 // decisions of a failure policy, which save their round trip
-}
-
-func statusOf(node *stint.Node) (s status) {
-	for _, m := range node.Members() {
-		if !m.Self && m.InSession && !m.Joining {
-			s.Peers++
-		}
-	}
-	stats := node.Stats()
-	if stats.Owner != nil {
-		s.Forwarded = stats.Owner.Forwarded
-		for _, n := range stats.Owner.Fallbacks {
-			s.Fallbacks += n
-		}
-	}
-	if stats.Strict != nil {
-		for _, n := range stats.Strict.Fallbacks {
-			s.Fallbacks += n
-		}
-	}
-	return s
 }

@@ -20,7 +20,10 @@ func TestMain(m *testing.M) {
 
 func TestSmoke(t *testing.T) {
 	testkit.RequireProgram(t, "redis-server")
-	results := quick.measure(t.Output())[0]
+	results, err := quick.measure(t.Output())
+	if err != nil {
+		t.Fatal(err)
+	}
 	value := func(service, metric, unit string) float64 {
 		values := results.Values(scenarioOf(3), service, metric, unit)
 		if len(values) != 1 {

@@ -23,10 +23,16 @@ func order(round, n int) []int {
 	return row
 }
 
-// A tally is the sum of one service's turns in a series, at one rate.
+// A tally is the sum of one service's slices in a series, at one rate.
 type tally struct {
 	latencies    []time.Duration // of the allowed requests
 	cpu, elapsed time.Duration
+}
+
+func (t *tally) add(more tally) {
+	t.latencies = append(t.latencies, more.latencies...)
+	t.cpu += more.cpu
+	t.elapsed += more.elapsed
 }
 
 // percentile returns the latency in microseconds that the given share of the requests does not exceed.

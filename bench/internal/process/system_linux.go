@@ -2,7 +2,6 @@ package process
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"os"
 	"syscall"
@@ -54,23 +53,10 @@ func (s *Server) PeakResident() int64 {
 	return kibibytes << 10
 }
 
-// Throttle limits the server to a share of one core until ctx ends. Like a container's CPU quota,
-// it stops the process whenever that has used its share of the last 100 ms.
-func (s *Server) Throttle(ctx context.Context, share float64) {
-	defer s.cmd.Process.Signal(syscall.SIGCONT)
-	quota := share * 0.1
-	credit, stopped := quota, false // in CPU seconds
-	for at, used := time.Now(), CPUTime(s.PID()); ctx.Err() == nil; time.Sleep(time.Millisecond) {
-		now, cpu := time.Now(), CPUTime(s.PID())
-		credit = min(credit+share*now.Sub(at).Seconds()-(cpu-used).Seconds(), quota)
-		at, used = now, cpu
-		switch {
-		case !stopped && credit < 0:
-			s.cmd.Process.Signal(syscall.SIGSTOP)
-			stopped = true
-		case stopped && credit > quota/2:
-			s.cmd.Process.Signal(syscall.SIGCONT)
-			stopped = false
-		}
-	}
+// Stolen returns the CPU time that the host has withheld from all cores of this virtual machine, in steps of 10 ms.
+func Stolen() time.Duration {
+	var user, nice, system, idle, iowait, irq, softirq, steal int64
+	text, _ := os.ReadFile("/proc/stat")
+	fmt.Sscanf(string(text), "cpu %d %d %d %d %d %d %d %d", &user, &nice, &system, &idle, &iowait, &irq, &softirq, &steal)
+	return time.Duration(steal) * 10 * time.Millisecond
 }

@@ -3,7 +3,6 @@
 package process
 
 import (
-	"context"
 	"syscall"
 	"time"
 )
@@ -22,5 +21,5 @@ func (*Server) Resident() int64 { return 0 }
 // PeakResident is not known here.
 func (*Server) PeakResident() int64 { return 0 }
 
-// Throttle does nothing, because it needs [CPUTime].
-func (*Server) Throttle(context.Context, float64) {}
+// Stolen is not known here.
+func Stolen() time.Duration { return 0 }
