@@ -101,7 +101,7 @@ func (s *scenario) judge(log *result.Log, peer string, takes []arrivals.Take, ne
 	if err != nil {
 		panic(err) // the limits are ours
 	}
-	servers := make([]string, mostNodes)
+	servers := make([]string, manyNodes)
 	counts := takes[0].Due + int64(s.warmUp)
 	before := arrivals.Analyse(slices.DeleteFunc(slices.Clone(takes), func(t arrivals.Take) bool { return t.From >= counts }), rule, nil, servers)
 	all := arrivals.Analyse(takes, rule, news, servers)

@@ -81,7 +81,7 @@ func command[T any](node *stint.Node, run func(T) error) http.HandlerFunc {
 
 // replicaService returns the guide's service, whose replicas are processes of this program.
 func replicaService(env ...string) cluster.Service {
-	return cluster.Service{Program: process.Self(), Env: append(env, replicaVariable+"=1"), Gossips: true}
+	return cluster.Service{Program: os.Args[0], Env: append(env, replicaVariable+"=1"), Gossips: true}
 }
 
 var control = http.Client{Timeout: process.Patience}

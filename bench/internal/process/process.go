@@ -30,14 +30,6 @@ func Start(env []string, program string, args ...string) (*Server, error) {
 	return s, nil
 }
 
-// Self returns the path of this program, for a child that plays another role.
-func Self() string {
-	if program, err := os.Executable(); err == nil {
-		return program
-	}
-	return os.Args[0]
-}
-
 // PID is the number of the process.
 func (s *Server) PID() int { return s.cmd.Process.Pid }
 
